@@ -15,7 +15,7 @@ NOT_CHECKED_CODE = "not-checked"
 class Check(StrEnum):
     """The subjects of the checks, ordered so that causes come before their effects.
 
-    An older release discards a whole examination if one of its findings has an unknown subject.
+    The previous release discards a whole examination if one of its findings has an unknown subject.
     """
 
     CONFIGURATION = "configuration"
@@ -83,8 +83,7 @@ class ConnectionDigest(msgspec.Struct, frozen=True, kw_only=True):
     children: dict[str, str] = {}
     """The mode of each child, by name."""
     local_identity: str = ""
-    """The gateway's IKE identity. Empty if charon uses its address, or an older version does not report
-    it."""
+    """The gateway's IKE identity. Empty if charon uses its address."""
     reauth_s: int = 0
     """The reauthentication interval in seconds; 0 for none."""
     authority: str = ""
@@ -135,7 +134,7 @@ class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
     service_addresses: tuple[str, ...] = ()
     """The setting `[addresses] own`."""
     takes: tuple[str, ...] | None = None
-    """The setting `[addresses] takes`; None if an older version does not report it."""
+    """The setting `[addresses] takes`; None if unknown."""
     linked: dict[str, tuple[str, ...]] = {}
     """The setting `[addresses] linked`."""
     nat: dict[str, tuple[str, ...]] = {}
@@ -178,8 +177,8 @@ class Examination(msgspec.Struct, frozen=True, kw_only=True):
     """The problems and warnings that were found."""
     digest: GatewayDigest
     """The settings that `doctor` compares between gateways."""
-    checked: tuple[str, ...] | None = None
-    """The checks that ran completely. None if an older version does not report them."""
+    checked: tuple[str, ...] = ()
+    """The checks that ran completely."""
     not_checked: tuple[NotChecked, ...] = ()
     """The checks that could not run."""
 

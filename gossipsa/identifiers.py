@@ -90,7 +90,3 @@ class Epoch(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False):
 
     def __str__(self) -> str:
         return f"{self.counter}.{self.boot.hex()[:8]}"
-
-
-Holder = GatewayInstance
-"""The name in earlier releases."""

@@ -24,7 +24,7 @@ _ASK_INTERVAL_NS = 60 * _S
 _ASK_AGAIN_NS = 5 * _S
 """The interval while no standby is listed. A gateway chooses them within seconds of a new connection."""
 _SILENT_AFTER = 3
-"""After this many unanswered requests, the gateway is assumed to run an older gossipsa, or none."""
+"""After this many unanswered requests, the gateway is assumed to run no gossipsa."""
 _ASK_SOON = 12
 """The number of requests after which the short interval ends."""
 

@@ -49,7 +49,7 @@ _WITHOUT_TICKET_NS = 60 * _S
 _FETCH_AGAIN_NS = 1 * _S
 """Retry interval after an unanswered fetch. It doubles with each response that contains no ticket."""
 _SILENT_AFTER = 3
-"""After this many unanswered fetches, the gateway is assumed to be down or to run an older release."""
+"""After this many unanswered fetches, the gateway is assumed to be down."""
 _ABANDONED_AFTER = 10
 """A former owner's ticket is dropped after this many unanswered fetches, which take about two minutes."""
 _REFUSED_AT_FIRST = 2

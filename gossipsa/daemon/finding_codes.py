@@ -25,26 +25,9 @@ class Code(StrEnum):
     NOTIFY_PROGRAM = "notify-program"
 
 
-_OLDER_CAUSES = {
-    "not checked": Code.NOT_CHECKED,
-    "both gossipsa and keepalived manage": Code.SECOND_MANAGER,
-    "charon runs without its plugin": Code.NO_HA_PLUGIN,
-    "keepalived manages": Code.KEEPALIVED_ADDRESS,
-}
-"""How the causes begin in versions up to 0.6.0, which send no code."""
-
-
-def code_of(finding: Finding) -> str:
-    """Return the code of a finding from any version; empty if it has none."""
-    older = (code for start, code in _OLDER_CAUSES.items() if finding.cause.startswith(start))
-    return finding.code or next(older, "")
-
-
 def keepalived_addresses(finding: Finding) -> set[str]:
-    """Return the addresses that a finding shows keepalived to manage. For older versions, all its words."""
-    if code_of(finding) not in (Code.SECOND_MANAGER, Code.KEEPALIVED_ADDRESS):
-        return set()
-    return set(finding.about if finding.code else finding.cause.replace(",", "").split())
+    """Return the addresses that a finding shows keepalived to manage."""
+    return set(finding.about if finding.code in (Code.SECOND_MANAGER, Code.KEEPALIVED_ADDRESS) else ())
 
 
 def acknowledgement(item: str) -> str:

@@ -86,7 +86,7 @@ class Explanation(msgspec.Struct):
     silent: list[str]
     """Live gateways that did not answer in time, refused, or gave an invalid answer."""
     older: list[str]
-    """Gateways whose version is too old to be asked."""
+    """Always empty."""
 
 
 class Sample(msgspec.Struct):

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from gossipsa.daemon.declarations import Family
 from gossipsa.daemon.metrics import metrics
-from gossipsa.daemon.metrics.metric_texts import COUNTERS, GAUGES, RENAMED
+from gossipsa.daemon.metrics.metric_texts import COUNTERS, GAUGES
 from gossipsa.daemon.metrics.metrics import metric_families
 from gossipsa.status import GatewayStatus, IdentityStatus
 from tools.reference.markdown import anchored, prose, table
@@ -34,8 +34,7 @@ def all_families() -> tuple[Family, ...]:
 def metrics_page() -> Iterator[str]:
     """The blocks of the page."""
     families = {family.name: family for family in all_families()}
-    deprecated = [families.pop(f"{name}_total") for name in RENAMED]
-    internal = [families.pop(f"{RENAMED.get(name, name)}_total") for name in COUNTERS]
+    internal = [families.pop(f"{name}_total") for name in COUNTERS]
     internal += [families.pop(name) for name in GAUGES]
     yield "# Metrics"
     yield _INTRODUCTION
@@ -54,12 +53,6 @@ def metrics_page() -> Iterator[str]:
         "may not read its own entry in `/proc`."
     )
     yield _table(sorted(metrics.process_families()), prefix=metrics.PROCESS_PREFIX)
-    yield "## Deprecated"
-    yield (
-        "These metrics are still exported, so that existing dashboards keep working. `promtool check "
-        "metrics` objects to their names, because they contain the word `counter`."
-    )
-    yield _table(deprecated)
 
 
 def _table(families: Iterable[Family], *, prefix: str = metrics.PREFIX) -> str:

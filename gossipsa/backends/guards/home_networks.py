@@ -87,7 +87,7 @@ class HomeNetworks:
     def networks(self) -> frozenset[Prefix]:
         """Return all networks.
 
-        An older release publishes nothing. Its pools are then assumed to be the /24 (IPv6: /112) around each
+        Until the gateway has published its pools, they are assumed to be the /24 (IPv6: /112) around each
         known address, which also covers most clients whose records went to other replicas.
         """
         if self.published is not None:

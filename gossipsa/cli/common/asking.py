@@ -79,13 +79,7 @@ def ask(config: Path, op: str, **arguments: object) -> dict[str, Any]:
 
 def ask_summary(config: Path) -> dict[str, Any]:
     """The daemon's status without the list of clients, which can be long."""
-    from gossipsa.daemon.admin.admin_client import DaemonRefusedError  # noqa: PLC0415
-
-    try:
-        return ask(config, "summary")
-    except DaemonRefusedError:
-        # The running daemon may be older than this command.
-        return ask(config, "status")
+    return ask(config, "summary")
 
 
 def admin_socket(config: Path) -> Path:

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from gossipsa.cli.common.text_table import warning
-from gossipsa.plain_text import form_for, plural
+from gossipsa.plain_text import plural
 
 
 class MeshAnswers(msgspec.Struct, frozen=True, kw_only=True):
@@ -16,7 +16,6 @@ class MeshAnswers(msgspec.Struct, frozen=True, kw_only=True):
 
     answers: dict[str, dict[str, Any]]
     silent: tuple[str, ...] = ()
-    older: tuple[str, ...] = ()
     not_asked: int = 0
     invalid: tuple[str, ...] = ()
 
@@ -28,11 +27,6 @@ class MeshAnswers(msgspec.Struct, frozen=True, kw_only=True):
             yield warning(
                 f"invalid answer from {', '.join(self.invalid)}: it was ignored. "
                 "The event `answer-refused` in this gateway's log gives the reason"
-            )
-        if self.older:
-            yield warning(
-                f"{', '.join(self.older)} {form_for(len(self.older), 'runs', 'run')} an older "
-                "version of gossipsa that cannot be queried, so this output may be incomplete"
             )
         if self.not_asked:
             yield warning(

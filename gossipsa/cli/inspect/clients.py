@@ -101,9 +101,6 @@ def _reasons(client: ClientStatus) -> Iterator[tuple[str, str]]:
     yield from client.refusals.items()
     if client.unprotected_because and client.unprotected_because not in client.refusals.values():
         yield "all", client.unprotected_because
-    # A daemon before 0.3.0 reports the NAT, but does not count it as a reason.
-    if client.nat == _CLOSED and not client.unprotected_because:
-        yield "all", "the client's NAT may block the redirect"
 
 
 def _say_none(status: dict[str, Any], options: argparse.Namespace) -> str:

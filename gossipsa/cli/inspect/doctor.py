@@ -92,7 +92,7 @@ def _diagnose(options: argparse.Namespace) -> Diagnosis:
         return Diagnosis(gateway="", findings=findings, not_checked=gaps, health=health)
     status = None
     try:
-        # The running daemon may be older than this command.
+        # A gateway without charon has nothing to compare.
         with suppress(DaemonRefusedError):
             ask(options.config, "compare")
         status = msgspec.convert(ask(options.config, "status"), GatewayStatus)
@@ -110,15 +110,13 @@ def _ask_mesh(options: argparse.Namespace, status: GatewayStatus) -> MeshReports
         statuses, _, _ = _collect(options, "members", GatewayStatus, attempts=1 if silent else _ATTEMPTS)
         events, _, _ = _collect(options, "events", _Events, attempts=1)
     except DaemonRefusedError:
-        # The running daemon is older than this command, and cannot ask other gateways.
         live = [each.name for each in status.members if each.state in ("alive", "suspect")]
-        return MeshReports(status=status, older=[name for name in live if name != status.name])
+        return MeshReports(status=status, silent=[name for name in live if name != status.name])
     return MeshReports(
         status=status,
         examinations=examinations,
         statuses=statuses,
         silent=sorted(silent - {status.name}),
-        older=answer.get("older", ()),
         not_asked=answer.get("not_asked", 0),
         events=[event for each in events.values() for event in each.events if event.ago_s < _RECENT_S],
     )

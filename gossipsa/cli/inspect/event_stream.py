@@ -9,7 +9,7 @@ import msgspec
 
 from gossipsa.cli.common.mesh_answers import MeshAnswers
 from gossipsa.cli.common.times import now_s
-from gossipsa.daemon.admin.gateway_answers import Events, InvalidAnswerError, checked_answer
+from gossipsa.daemon.admin.gateway_answers import Events
 from gossipsa.status import Happening
 
 
@@ -32,12 +32,7 @@ class EventStream:
         now = now_s()
         news = []
         for name, answer in answers.answers.items():
-            try:
-                events: Events = checked_answer("events", answer, sender=name)
-            except InvalidAnswerError:
-                # The running daemon is an older version that forwards answers unchecked.
-                answers = msgspec.structs.replace(answers, invalid=(*answers.invalid, name))
-                continue
+            events = msgspec.convert(answer, Events)
             boot, _ = self._known.get(name, (events.boot, 0))
             if boot != events.boot:
                 # The gateway has restarted and numbers its events from 1. The next poll fetches them.

@@ -56,9 +56,7 @@ def find(config: Path, text: str) -> tuple[tuple[FoundClient, ...], MeshAnswers]
 def _explain(options: argparse.Namespace) -> None:
     found, answers = find(options.config, options.client)
     if options.json:
-        print_json(
-            {"clients": found, "silent": answers.silent, "older": answers.older, "asked": [*answers.answers]}
-        )
+        print_json({"clients": found, "silent": answers.silent, "older": (), "asked": [*answers.answers]})
     else:
         # Ended sessions come first, so that they do not push the current one off the screen.
         for index, client in enumerate(sorted(found, key=lambda each: bool(each.owner))):

@@ -64,7 +64,7 @@ class FoundClient(msgspec.Struct, frozen=True, kw_only=True):
     attachments: tuple[AttachmentStatus, ...] = ()
     """The client's attachments, from its owner or else from a copy."""
     without_attachments: tuple[str, ...] = ()
-    """The gateways whose copy has none of these attachments, usually because they run an older version."""
+    """The gateways whose copy has none of these attachments."""
     connections: dict[str, TrackedConnections] = {}
     """The client's connection tracking entries, by each gateway that replicates them."""
     waits: dict[str, TakeoverWait] = {}

@@ -111,8 +111,6 @@ def _rehearse(options: argparse.Namespace) -> None:
         rows = [(count, why_left(reason)) for reason, count in rehearsal.left.items()]
         print_table(("UNPROTECTED", "REASON"), rows, right="UNPROTECTED")
         print(f"\nRun `gossipsa clients --unprotected` on {name} to list the unprotected clients.")
-        if options.gateway:
-            print("Before version 0.4.0, that flag is `--cannot-be-moved`.")
     if rehearsal.drills:
         print("", *render(rehearsal.drills, with_age=True), sep="\n")
     elif rehearsal.carried:

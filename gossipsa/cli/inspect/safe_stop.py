@@ -42,7 +42,7 @@ def _predict(config: Path) -> tuple[str, StopCost]:
     # With many clients, the prediction in the status is some seconds old.
     rehearsal = msgspec.convert(ask(config, "rehearse"), Rehearsal)
     if rehearsal.stop is None:
-        raise GossipsaError("not checked: the running daemon is an older version. Run `gossipsa restart`")
+        raise GossipsaError("not checked: the daemon has made no prediction. Try again in a few seconds")
     return rehearsal.gateway, rehearsal.stop
 
 
@@ -57,13 +57,10 @@ def _check_standbys(config: Path, own: str) -> MeshAnswers:
 
 
 def _with_examinations(stop: StopCost, examined: MeshAnswers, *, own: str) -> StopCost:
-    """A target that cannot say whether it is sound makes the stop unsafe, unless it is too old to ask."""
+    """A target that cannot say whether it is sound makes the stop unsafe."""
     answers = msgspec.convert(examined.answers, dict[str, Examination])
-    missing = {
-        name: f"{name}: it did not report its checks" for name in sorted(stop.targets - answers.keys())
-    }
-    faults = [text for name, text in missing.items() if name not in examined.older]
-    gaps = [text for name, text in missing.items() if name in examined.older]
+    faults = [f"{name}: it did not report its checks" for name in sorted(stop.targets - answers.keys())]
+    gaps: list[str] = []
     compared = compared_findings(
         {name: it.digest for name, it in answers.items()}, own=own, is_complete=False
     )

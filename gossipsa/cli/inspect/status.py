@@ -20,7 +20,7 @@ class StatusReport(GatewayStatus, frozen=True, kw_only=True):
     """What `gossipsa status --json` prints."""
 
     health: Health
-    """The health summary of this gateway. The command computes it, also for an older daemon."""
+    """The health summary of this gateway. The command computes it."""
 
 
 def add_status(parser: argparse.ArgumentParser) -> None:

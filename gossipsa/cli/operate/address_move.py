@@ -27,7 +27,6 @@ _SETTLED_S = 3.0
 """Counts that have not changed for this long are current, although a daemon caches large ones."""
 _TAKING_S = 120.0
 """How long the new holder may take to add the address, which can involve a cloud's API."""
-_WITHOUT_REQUESTS = ("0.1.", "0.2.", "0.3.", "0.4.")
 
 
 def move(config: Path, before: AddressStatus, to: str) -> None:
@@ -59,19 +58,12 @@ def _keep_or_undo(config: Path, before: AddressStatus) -> None:
         raise GossipsaError(f"{error}. {bring_back(config, (before.address,), before.holder)}") from None
 
 
-def can_be_asked(status: GatewayStatus) -> bool:
-    """False for a release that does not pass an address on at another gateway's request."""
-    return not (status.version or "0.1.").startswith(_WITHOUT_REQUESTS)
-
-
 def seen_by_holder(config: Path, address: AddressStatus) -> AddressStatus:
     """The argument `before` of `fetch`. Raises GossipsaError if the holder would not pass the address on."""
     holder, there = address.holder, "Run this command on that gateway"
     if (status := _status_of(config, holder)) is None:
         raise GossipsaError(f"{address.address} is held by {holder}, which does not answer. {there}")
     found = _address_in(status, address.address)
-    if not can_be_asked(status):
-        raise GossipsaError(f"{address.address} is held by {holder}, which runs an older version. {there}")
     if found.holder != holder:
         raise GossipsaError(f"{address.address} is moving away from {holder}. Try again in a few seconds")
     if found.pinned:
@@ -128,7 +120,7 @@ def _watch_departures(look: Callable[[], GatewayStatus | None]) -> Callable[[], 
 
     def is_confirmed() -> bool:
         now = look()
-        if before is None or now is None or now.boot != before.boot or not can_be_asked(now):
+        if before is None or now is None or now.boot != before.boot:
             return False
         return not now.unconfirmed
 
@@ -191,13 +183,9 @@ def _wait_for_clients(
         if (status := look()) is None:
             continue
         found = _address_in(status, address)
-        if found.clients is None:
+        if found.clients is None or (waiting := found.waiting) is None:
             failure = f"{to} did not keep {address}"
             continue
-        waiting = found.waiting
-        if waiting is None:
-            # An older release counts its takeovers only for the whole gateway.
-            waiting = sum(count for role, count in status.roles.items() if role not in ("owner", "replica"))
         served = max(0, found.clients - waiting)
         lost = max(0, expected - served, waiting - excused)
         # charon may still refuse a client that only the kernel carries.

@@ -106,12 +106,7 @@ def _drain(options: argparse.Namespace) -> None:
         drain_for_stop(options.config, as_json=options.json)
         return
     held = _reached_addresses(options.config) if options.wait else []
-    # An older daemon refuses a field that it does not know.
-    ask(
-        options.config,
-        "drain",
-        **{flag: True for flag in ("until_restart", "reconnect") if getattr(options, flag)},
-    )
+    ask(options.config, "drain", until_restart=options.until_restart, reconnect=options.reconnect)
     if options.wait:
         name = _wait_or_undo(options.config, held, timeout_s=options.timeout, as_json=options.json)
         if not options.json:

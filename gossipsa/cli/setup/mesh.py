@@ -13,7 +13,7 @@ from gossipsa.cli.common.asking import ask, ask_summary
 from gossipsa.config_files.input_files import path_exists
 from gossipsa.daemon.admin.admin_client import DaemonUnreachableError
 from gossipsa.daemon.config import Configuration
-from gossipsa.daemon.finding_codes import Code, code_of
+from gossipsa.daemon.finding_codes import Code
 from gossipsa.daemon.state.state_files import read_gateways
 from gossipsa.examination import Examination
 from gossipsa.status import AddressStatus, GatewayStatus, MemberStatus
@@ -45,7 +45,7 @@ class Mesh:
             member.name
             for member in self.others
             if member.name in self.examinations
-            and any(code_of(each) == code for each in self.examinations[member.name].findings)
+            and any(each.code == code for each in self.examinations[member.name].findings)
         ]
 
 

@@ -9,7 +9,7 @@ from ipaddress import ip_address
 import msgspec
 
 from gossipsa.cli.common.asking import ask
-from gossipsa.cli.operate.address_move import can_be_asked, fetch, move
+from gossipsa.cli.operate.address_move import fetch, move
 from gossipsa.cli.operate.verify import run_drills
 from gossipsa.cli.setup.host_state import answered_elsewhere, present_addresses
 from gossipsa.cli.setup.mesh import comes_true, status_of
@@ -110,8 +110,6 @@ class GroupMove:
     def _obstacle(self, other: str, target: str, arguments: argparse.Namespace) -> str | None:
         if not other:
             return "it has no holder or no standby (see `gossipsa status`)"
-        if not can_be_asked(self._status_of(other)):
-            return f"{other} runs an older version"
         if (held := self._at_holder()).pinned:
             return "it is pinned"
         if held.clients and not arguments.move_addresses:

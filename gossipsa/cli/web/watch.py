@@ -166,7 +166,7 @@ class MeshWatch:
             }
             for client in put_together(answers)
         ]
-        return {"clients": clients, "asked": [*answers.answers], "silent": [*answers.silent, *answers.older]}
+        return {"clients": clients, "asked": [*answers.answers], "silent": [*answers.silent]}
 
     def _look_out_and_record(self) -> Outlook:
         try:
@@ -179,11 +179,7 @@ class MeshWatch:
 
     def _look_out(self) -> Outlook:
         answers = msgspec.convert(self._ask("members"), MeshAnswers)
-        try:
-            unserved = self._ask("unserved")["answers"].values()
-        except DaemonRefusedError:
-            # The running daemon may be older than this command.
-            unserved = ()
+        unserved = self._ask("unserved")["answers"].values()
         statuses = [msgspec.convert(answer, GatewayStatus) for answer in answers.answers.values()]
         seen = frozenset((each.name, other.name, other.state) for each in statuses for other in each.members)
         if seen != self._seen or now_s() - self._filmed < _OLD_S:
@@ -194,7 +190,7 @@ class MeshWatch:
         reports = [msgspec.convert(answer, Unserved) for answer in unserved]
         return look_out(
             statuses,
-            silent=(*answers.silent, *answers.older),
+            silent=answers.silent,
             unserved=reports,
             films=self.films(),
             now=now_s(),

@@ -24,7 +24,6 @@ from gossipsa.core.model.ike_daemon import Unreported
 from gossipsa.core.model.ikev1 import Ikev1Peer
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.members import is_running
-from gossipsa.core.model.questions import AskGateway
 from gossipsa.core.model.record import ClientRecord, Version
 from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.packed_record import PackedRecord
@@ -230,10 +229,9 @@ class Inspection:
         """Return True for this gateway, and for any current or former member of the mesh."""
         return gateway == self._me.gateway or self._swim.member(gateway) is not None
 
-    def live_peers(self) -> tuple[tuple[GatewayName, bool], ...]:
-        """Return the other live gateways, nearest first, each with whether it supports `AskGateway`."""
-        names = sorted(self._mesh.live(), key=self._mesh.round_trip_ns)
-        return tuple((name, self._mesh.level(name) >= AskGateway.NEW_AT) for name in names)
+    def live_peers(self) -> list[GatewayName]:
+        """Return the other live gateways, nearest first."""
+        return sorted(self._mesh.live(), key=self._mesh.round_trip_ns)
 
     def is_live(self, name: GatewayName) -> bool:
         """Return True for another gateway that is alive or suspected."""

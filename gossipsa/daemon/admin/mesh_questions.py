@@ -71,7 +71,7 @@ class MeshAnswer(msgspec.Struct, frozen=True, kw_only=True):
     invalid: tuple[str, ...] = ()
     """The gateways in `silent` whose answer was invalid."""
     older: tuple[str, ...] = ()
-    """Gateways whose version is too old to be asked."""
+    """Always empty."""
     not_asked: int = 0
     """How many gateways were skipped because only the nearest 256 are asked."""
 
@@ -243,8 +243,7 @@ class MeshQuestions:
             raise GatewayNotFoundError(
                 f"the mesh has no gateway named {name[:64]}; `gossipsa members` lists them"
             )
-        peers = dict(self._inspection.live_peers())
-        if peers.get(name) and not alone:
+        if name in self._inspection.live_peers() and not alone:
             question = AskGateway(number=0, topic="rehearse", subject=name)
             answers, _ = await self._ask({name: question})
             if name in answers:
@@ -262,7 +261,7 @@ class MeshQuestions:
     async def ask_some(self, topic: str, among: Collection[str], *, age_max_s: int = 0) -> None:
         """Query this gateway and some others for the daemon itself: only `note` gets the answers."""
         question = AskGateway(number=0, topic=topic, since=age_max_s)
-        names = (name for name, able in self._inspection.live_peers() if able and name in among)
+        names = (name for name in self._inspection.live_peers() if name in among)
         answers, _ = await self._ask(dict.fromkeys(names, question))
         if topic == "doctor":
             await self.answer(question)
@@ -283,8 +282,7 @@ class MeshQuestions:
         since = since or {}
         own = self._inspection.name
         peers = () if alone else self._inspection.live_peers()
-        older = tuple(name for name, can_answer in peers if not can_answer)
-        able = [name for name, can_answer in peers if can_answer and self._inspection.serves_clients(name)]
+        able = [name for name in peers if self._inspection.serves_clients(name)]
 
         def question(name: GatewayName) -> AskGateway:
             return AskGateway(number=0, topic=topic, subject=subject, since=since.get(name, 0))
@@ -297,7 +295,6 @@ class MeshQuestions:
             answers={own: own_answer, **answers},
             silent=silent,
             invalid=invalid,
-            older=older,
             not_asked=len(able[_ASKED_MAX:]),
         )
 
@@ -354,8 +351,3 @@ async def _collect(found: Iterator[T | None], *, most: int) -> list[T]:
             await trio.lowlevel.checkpoint()
     await trio.lowlevel.checkpoint()
     return taken
-
-
-# The names in earlier releases.
-UnknownGatewayError = GatewayNotFoundError
-Takeovers = TakeoversAnswer

@@ -147,13 +147,13 @@ class CounterReader:
         try:
             sas, new = await self._read_sas()
         except KernelError as error:
-            self._counts.add(Count.COUNTER_DUMPS_FAILED)
+            self._counts.add(Count.SEQUENCE_NUMBER_READS_FAILED)
             if not self._is_failing:
                 self._report(Report(event="counters-unread", detail=str(error)))
             self._is_failing = True
             return []
         self._is_failing = False
-        self._counts.add(Count.COUNTER_DUMPS)
+        self._counts.add(Count.SEQUENCE_NUMBER_READS)
         gone, self._sas = sas.gone if isinstance(sas, SaTable) and sas is self._sas else None, sas
         pairs, self._followed = self._followed, {}
         await pause_if_many(new)

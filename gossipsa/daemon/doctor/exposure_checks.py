@@ -33,7 +33,7 @@ def check_exposure(
         )
     exposed: dict[int, list[str]] = {}
     for member in members:
-        # An older daemon does not report its members' addresses.
+        # A remembered gateway may have no address.
         with suppress(ValueError):
             endpoint = parse_endpoint(member.address)
             packets = _packets(digest, endpoint, ("tcp", "udp"))

@@ -64,8 +64,7 @@ def _difference(
 ) -> Finding | None:
     remedy = f"give both gateways the same input rules. {acknowledgement(_ITEM)}"
     closed = [each for each in ours.closed[address] if each not in theirs.closed[address]]
-    # An older release does not say what it is unsure of.
-    unsure = theirs.doubtful.get(address, ("ESP",))
+    unsure = theirs.doubtful.get(address, ())
     if certain := [each for each in closed if each not in unsure]:
         cause = (
             f"its firewall drops {' and '.join(certain)} from clients to {address}, unlike that of {other}: "

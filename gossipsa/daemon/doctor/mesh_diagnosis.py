@@ -88,8 +88,6 @@ class MeshReports:
     """The statuses of the other gateways, without clients."""
     silent: Sequence[str] = ()
     """Live gateways that were asked, and sent no usable examination."""
-    older: Sequence[str] = ()
-    """Live gateways whose release cannot be asked."""
     not_asked: int = 0
     """How many gateways were beyond the number that is asked."""
     events: Sequence[Happening] = ()
@@ -100,7 +98,7 @@ def diagnose_alone(own: Examination, why: Finding) -> Diagnosis:
     reason = "gossipsa does not answer, so no other gateway was examined or compared"
     gap = not_checked(Check.FIREWALL, Check.MESH, Check.CLIENTS, *_COMPARED, reason=reason, required=True)
     findings = (*own.findings, why)
-    here = _without_findings(own.checked or (), findings)
+    here = _without_findings(own.checked, findings)
     return Diagnosis(
         gateway="",
         findings=findings,
@@ -124,7 +122,7 @@ def diagnose_mesh(
     others = {other: each for other, each in sorted(reports.examinations.items()) if other != name}
     digests = {name: own.digest, **{other: each.digest for other, each in others.items()}}
     survey = Survey()
-    survey.run(map(Check, own.checked or ()), (*own.findings, *own.not_checked))
+    survey.run(map(Check, own.checked), (*own.findings, *own.not_checked))
     survey.add(_seen_by_daemon(own, reports.examinations.get(name)))
     survey.run((Check.MESH, Check.CLIENTS), check_refusals(reports.status))
     checked_here = survey.checked
@@ -134,14 +132,14 @@ def diagnose_mesh(
     for other, each in others.items():
         survey.add(_of_other(other, each, reports.statuses.get(other)))
     survey.add(_unexamined(reports))
-    is_complete = not (reports.silent or reports.older or reports.not_asked)
+    is_complete = not (reports.silent or reports.not_asked)
     survey.add(compare(digests, own=name, is_complete=is_complete))
     survey.add(check_paths(reports.events))
     if firewall is not None:
         survey.add(check_firewall(firewall[0], digests, own=name))
         survey.add(check_exposure(firewall[0], own.digest, reports.status.members))
         survey.add([_firewall_gap(firewall[1])])
-    mesh = MeshFacts(name, digests, reports.older, () if firewall is None else firewall[0], reports.status)
+    mesh = MeshFacts(name, digests, () if firewall is None else firewall[0], reports.status)
     for feature in FEATURES:
         survey.add(feature.check_mesh(mesh))
     if with_charon := [other for other, each in others.items() if each.digest.charon_version]:
@@ -188,7 +186,7 @@ def _without_findings(checked: Sequence[str], findings: Iterable[Finding]) -> tu
 
 def _seen_by_daemon(own: Examination, daemon: Examination | None) -> Iterator[Finding]:
     """The daemon has other permissions than the command, and may run with an older configuration."""
-    if daemon is None or daemon.checked is None:
+    if daemon is None:
         return
     if own.digest.charon_version and Check.CHARON in daemon.checked and not daemon.digest.charon_version:
         yield problem(
@@ -208,16 +206,9 @@ def _seen_by_daemon(own: Examination, daemon: Examination | None) -> Iterator[Fi
 def _of_other(name: str, examination: Examination, status: GatewayStatus | None) -> Iterator[Outcome]:
     yield from (replace(each, gateway=name) for each in examination.findings)
     yield from (replace(each, gateway=name) for each in examination.not_checked)
-    if examination.checked is None:
-        reason = "its gossipsa version reports neither which checks ran nor the pools of ipsec.conf"
-        yield not_checked(*OF_GATEWAY, Check.CLIENTS, reason=reason, remedy="upgrade it", gateway=name)
-    else:
-        explained = {
-            *examination.checked,
-            *(check for each in examination.not_checked for check in each.checks),
-        }
-        if unexplained := [check for check in OF_GATEWAY if check not in explained]:
-            yield not_checked(*unexplained, reason="it did not run these checks", gateway=name)
+    explained = {*examination.checked, *(check for each in examination.not_checked for check in each.checks)}
+    if unexplained := [check for check in OF_GATEWAY if check not in explained]:
+        yield not_checked(*unexplained, reason="it did not run these checks", gateway=name)
     for each in status.faults if status else ():
         if each.by == name and each.check is Check.FIREWALL:
             yield problem(each.check, each.cause, each.remedy, gateway=name)
@@ -234,13 +225,6 @@ def _unexamined(reports: MeshReports) -> Iterator[NotChecked]:
     for name in reports.silent:
         reason = "it is alive, but did not report its checks"
         yield not_checked(*everything, reason=reason, remedy=there, required=True, gateway=name)
-    for name in reports.older:
-        yield not_checked(
-            *everything,
-            reason="its gossipsa version is too old to run checks for another gateway",
-            remedy="upgrade it",
-            gateway=name,
-        )
     if reports.not_asked:
         reason = f"the mesh is too large to query fully, so the most distant {reports.not_asked} were skipped"
         yield not_checked(*everything, reason=reason, remedy=there)

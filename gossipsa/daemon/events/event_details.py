@@ -1,7 +1,6 @@
 """Plain words for the protocol terms in events' details.
 
-Gateways of earlier releases report these terms too, so they are replaced where an event is shown to people.
-JSON output keeps them.
+They are replaced where an event is shown to people. JSON output keeps them.
 """
 
 from __future__ import annotations

@@ -28,8 +28,6 @@ class MeshFacts(NamedTuple):
     own: str
     """The gateway on which the command runs."""
     digests: Mapping[str, GatewayDigest]
-    older: Sequence[str]
-    """The gateways whose release cannot be asked for a digest."""
     firewall: Iterable[FirewallHook]
     """This host's rules, as far as they could be listed."""
     status: GatewayStatus | None = None

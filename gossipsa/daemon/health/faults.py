@@ -10,7 +10,7 @@ from gossipsa.core.inspection.stop_plan import ARRIVING
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.daemon.features.feature import MeshFacts
 from gossipsa.daemon.features.registry import FEATURES
-from gossipsa.daemon.finding_codes import Code, code_of
+from gossipsa.daemon.finding_codes import Code
 from gossipsa.daemon.health.conditions import Condition, Reason
 from gossipsa.daemon.health.outcome_reasons import outcome_reasons
 from gossipsa.daemon.health.summary import assess, finding_reason
@@ -45,7 +45,7 @@ def compared_findings(digests: Mapping[str, GatewayDigest], *, own: str, is_comp
     # Imported late, to keep the daemon's start short.
     from gossipsa.daemon.doctor.comparison import compare  # noqa: PLC0415
 
-    outcomes = (each for feature in FEATURES for each in feature.check_mesh(MeshFacts(own, digests, (), ())))
+    outcomes = (each for feature in FEATURES for each in feature.check_mesh(MeshFacts(own, digests, ())))
     return [
         *compare(digests, own=own, is_complete=is_complete),
         *(it for it in outcomes if isinstance(it, Finding)),
@@ -101,7 +101,7 @@ def judged_stop(stop: StopCost, status: GatewayStatus) -> StopCost:
     failed = (each for each in drills if each.outcome == "failed" and each not in unproven)
     faults += (f"{each.standby}: {each.cause}" for each in failed if not each.dropped_by)
     # This gateway's own faults stay behind, but its keepalived would take the address back.
-    faults += (f"{status.name}: {it.cause}" for it in status.findings if code_of(it) == Code.SECOND_MANAGER)
+    faults += (f"{status.name}: {it.cause}" for it in status.findings if it.code == Code.SECOND_MANAGER)
     faults += _lacking(status, targets)
     faults += (
         f"{name}: {each.address} could not be reached when that gateway last held it"

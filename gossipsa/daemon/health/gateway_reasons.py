@@ -78,7 +78,7 @@ def published_reasons(member: MemberStatus) -> Iterator[Reason]:
     if member.ike_daemon_down:
         yield _charon_down(member.name)
     if member.draining and not (member.ike_daemon_down or member.failed_checks):
-        # An older release does not publish its faults, so this need not be the operator's drain.
+        # Not every cause of a drain is published, so this need not be the operator's.
         cause = "drained or draining: it takes over no clients"
         yield reason(Condition.DRAINING, Check.MESH, member.name, cause, f"{there} for the reason")
 

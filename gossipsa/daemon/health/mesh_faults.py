@@ -2,7 +2,7 @@
 
 Each gateway examines itself. When the result changes, or one of its drills begins or ceases to fail, it sends
 the others a notice, and they fetch its examination and status. While there is a fault, the gateways that know
-of it ask again, so that a lost notice or an earlier release cannot leave an alarm standing.
+of it ask again, so that a lost notice cannot leave an alarm standing.
 """
 
 from __future__ import annotations
@@ -198,7 +198,7 @@ class MeshFaults:
     def _peers(self) -> list[GatewayName]:
         """The live gateways that can be asked, nearest first."""
         inspection = self._inspection
-        return [name for name, able in inspection.live_peers() if able and inspection.serves_clients(name)]
+        return [name for name in inspection.live_peers() if inspection.serves_clients(name)]
 
     async def _compare(self) -> None:
         async with self._comparing:
@@ -208,9 +208,7 @@ class MeshFaults:
             if own is None or not digests:
                 self._compared = ()
                 return
-            live = [
-                name for name, _ in self._inspection.live_peers() if self._inspection.serves_clients(name)
-            ]
+            live = self._peers()
             self._compared = await trio.to_thread.run_sync(
                 lambda: compared_faults(
                     {self._inspection.name: own.digest, **digests},

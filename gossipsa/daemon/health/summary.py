@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from gossipsa.daemon.features.registry import FEATURES
-from gossipsa.daemon.finding_codes import Code, code_of
+from gossipsa.daemon.finding_codes import Code
 from gossipsa.daemon.health.client_reasons import (
     count_protected,
     protection_reasons,
@@ -33,8 +33,6 @@ from gossipsa.status import GatewayStatus, Unserved
 
 _ESSENTIAL = (Check.CONFIGURATION, Check.IDENTITY, Check.KERNEL, Check.CHARON)
 """A problem with one of these affects all clients of a gateway."""
-_UNRELIABLE_VERSION = "0.1.0"
-"""What version 0.2.0 reports as its version. It counts clients behind a NAT as protected, for example."""
 
 
 class State(StrEnum):
@@ -102,7 +100,6 @@ def assess(
     if status is None:
         # Without a daemon nothing fails over, whatever the problem is.
         found = [_as_fault(each) if each.check is Check.MESH else each for each in found]
-    unchecked = (*unchecked, *_older_reports(others or ()))
     explained = _with_charon_fault(found)
     reasons = _merged([*found, *unchecked, *status_reasons(statuses, unserved=unserved, explained=explained)])
     counts = [count_protected(each) for each in statuses]
@@ -181,13 +178,6 @@ def not_checked_reason(gateway: str, cause: str, remedy: str, *, check: Check = 
     return reason(Condition.NOT_CHECKED, check, gateway, cause, remedy)
 
 
-def _older_reports(others: Iterable[GatewayStatus]) -> Iterator[Reason]:
-    for status in others:
-        if status.version == _UNRELIABLE_VERSION and status.owned:
-            cause = "runs version 0.2.0, which does not fully check whether its clients are protected"
-            yield not_checked_reason(status.name, cause, "upgrade it")
-
-
 def _fault_reasons(statuses: Sequence[GatewayStatus]) -> Iterator[Reason]:
     """What each gateway has found by comparison, and what the first has heard from those without a status."""
     answering, conditions = {each.name for each in statuses}, {each.value: each for each in Condition}
@@ -203,14 +193,14 @@ def finding_reason(finding: Finding, examined: str) -> Reason:
     if finding.severity == "problem":
         condition = Condition.GATEWAY_FAULT if finding.check in _ESSENTIAL else Condition.CHECK_PROBLEM
     else:
-        condition = Condition.NOT_CHECKED if code_of(finding) == Code.NOT_CHECKED else Condition.CHECK_WARNING
+        condition = Condition.NOT_CHECKED if finding.code == Code.NOT_CHECKED else Condition.CHECK_WARNING
     return reason(
         condition,
         finding.check,
         finding.gateway or examined,
         finding.cause,
         finding.remedy,
-        code=code_of(finding),
+        code=finding.code,
     )
 
 

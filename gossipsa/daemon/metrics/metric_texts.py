@@ -9,8 +9,8 @@ COUNTERS = {
     "admin_requests_bad": "Requests on the admin socket that were refused or failed",
     "announcements_unsent": "Repeated ARP or neighbour announcements of service addresses that could not be "
     "sent",
-    "counter_dumps": "Reads of ESP sequence numbers from the kernel",
-    "counter_dumps_failed": "Failed reads of ESP sequence numbers from the kernel",
+    "sequence_number_reads": "Reads of ESP sequence numbers from the kernel",
+    "sequence_number_reads_failed": "Failed reads of ESP sequence numbers from the kernel",
     "datagrams_oversized": "UDP packets on the mesh port that were dropped because they were too long",
     "datagrams_received": "UDP packets received on the mesh port",
     "datagrams_sent": "UDP packets sent from the mesh port",
@@ -76,8 +76,6 @@ GAUGES = {
     "streams_outgoing": "Open TCP connections to other gateways",
 }
 TEXTS = COUNTERS | GAUGES
-RENAMED = {"counter_dumps": "sequence_number_reads", "counter_dumps_failed": "sequence_number_reads_failed"}
-"""The new name of each counter whose name breaks Prometheus' conventions. Both names are exported."""
 
 
 def text_of(name: str) -> str:

@@ -15,7 +15,7 @@ from gossipsa.daemon.events.event_catalogue import ERRORS, WARNINGS
 from gossipsa.daemon.features.registry import FEATURES
 from gossipsa.daemon.health.conditions import Condition
 from gossipsa.daemon.health.summary import State, assess
-from gossipsa.daemon.metrics.metric_texts import RENAMED, text_of
+from gossipsa.daemon.metrics.metric_texts import text_of
 from gossipsa.status import GatewayStatus, MemberStatus
 
 PREFIX = "gossipsa"
@@ -214,10 +214,7 @@ def process_families() -> tuple[Family, ...]:
 
 def _counters(counts: Iterable[tuple[str, int]]) -> Iterator[Family]:
     for name, number in counts:
-        current = f"{RENAMED.get(name, name)}_total"
-        yield Family(current, "counter", f"{text_of(name)}.", {"": number})
-        if name in RENAMED:
-            yield Family(f"{name}_total", "counter", f"Deprecated: use `{PREFIX}_{current}`.", {"": number})
+        yield Family(f"{name}_total", "counter", f"{text_of(name)}.", {"": number})
 
 
 def _members_by_state(members: Sequence[MemberStatus]) -> dict[str, int]:

@@ -171,12 +171,12 @@ async def test_kernel_that_cannot_be_read_is_reported_once(bench: Bench, autojum
     readable, bench.kernel.sas = bench.kernel.sas, refuse  # type: ignore[method-assign]
     assert await reader.read() == []
     assert await reader.read() == []
-    assert counts[Count.COUNTER_DUMPS_FAILED] == 2
+    assert counts[Count.SEQUENCE_NUMBER_READS_FAILED] == 2
     assert bench.events == ["counters-unread"]
 
     bench.kernel.sas = readable  # type: ignore[method-assign]
     await reader.read()
-    assert counts[Count.COUNTER_DUMPS] == 1
+    assert counts[Count.SEQUENCE_NUMBER_READS] == 1
 
 
 async def test_packets_that_outnumber_their_numbers_are_reported_once(bench: Bench, autojump_clock) -> None:

@@ -32,7 +32,7 @@ def run(monkeypatch):
             if request == "compare":
                 raise DaemonRefusedError("this gateway has no charon")
             sound = {"findings": [], "digest": {"unix_s": 0}}
-            return {"own": "a", "answers": {"a": sound, "b": sound}, "silent": ["c"], "older": ["d"]}
+            return {"own": "a", "answers": {"a": sound, "b": sound}, "silent": ["c"]}
 
         monkeypatch.setattr(safe_stop, "ask", ask)
         monkeypatch.setattr(safe_stop, "run_drills", lambda _, owner: asked.append(f"drills of {owner}"))

@@ -101,9 +101,9 @@ def test_ipsec_conf_gateway_as_an_installer_leaves_it(tmp_path: Path) -> None:
     assert any("`reauth=no`" in each.remedy and "`ipsec reload`" in each.remedy for each in found.findings)
     assert "preshared" not in causes(found, Check.SECRETS)
     assert "'lan'" not in causes(found, Check.SECRETS)
-    assert Check.SECRETS not in (found.checked or ())
+    assert Check.SECRETS not in found.checked
     assert b"not for findings" not in msgspec.json.encode(found)
-    assert {*(found.checked or ()), *(check for each in found.not_checked for check in each.checks)} == {
+    assert {*found.checked, *(check for each in found.not_checked for check in each.checks)} == {
         *OF_GATEWAY,
         Check.FIREWALL,
     }
@@ -120,9 +120,9 @@ def test_converted_pool_is_fine_only_once_charon_has_read_it(tmp_path: Path) -> 
         edited = examine(configuration, is_running=True)
     # No setting avoids the warning about the release of Debian 13.
     failed = {each.check for each in found.findings if "6.0.1 can crash" not in each.cause}
-    assert {Check.POOLS, Check.CHARON} <= {*(found.checked or ())} - failed
+    assert {Check.POOLS, Check.CHARON} <= {*found.checked} - failed
     assert not any(each.required for each in found.not_checked)
-    assert Check.POOLS not in (edited.checked or ())
+    assert Check.POOLS not in edited.checked
     assert any(each.required and "changed after charon started" in each.reason for each in edited.not_checked)
 
 
@@ -149,7 +149,7 @@ def test_missing_strongswan_conf_is_not_checked(tmp_path: Path, monkeypatch: pyt
         monkeypatch.setenv("STRONGSWAN_CONF", str(tmp_path / "elsewhere.conf"))
         found = examine(configured(tmp_path), is_running=True)
     assert not causes(found, Check.CHARON)
-    assert not {Check.CHARON, Check.POOLS, Check.PORTS} & {*(found.checked or ())}
+    assert not {Check.CHARON, Check.POOLS, Check.PORTS} & {*found.checked}
     assert any(each.required and "STRONGSWAN_CONF" in each.remedy for each in found.not_checked)
 
 
@@ -178,7 +178,7 @@ def test_expired_certificate_is_a_problem_until_it_is_renewed(tmp_path: Path) ->
         renewed = examine(configured(tmp_path), is_running=True)
     assert "'CN=vpn.example.org' of this gateway expired on 2021-03-04" in causes(expired, Check.CERTIFICATES)
     assert not causes(renewed, Check.CERTIFICATES)
-    assert Check.CERTIFICATES in (renewed.checked or ())
+    assert Check.CERTIFICATES in renewed.checked
 
 
 @needs_charon
@@ -219,7 +219,7 @@ def test_kernel_is_fine_only_if_it_accepts_an_esp_sa(tmp_path: Path) -> None:
     unprivileged = ["unshare", "--net", "setpriv", "--bounding-set=-net_admin", "--inh-caps=-net_admin"]
     found = examined_in(unprivileged, configured(tmp_path), is_running=False)
     assert not causes(found, Check.KERNEL)
-    assert Check.KERNEL not in (found.checked or ())
+    assert Check.KERNEL not in found.checked
 
 
 def test_refused_question_about_the_clock_is_not_checked(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -52,7 +52,7 @@ class Mesh:
         return name == "b"
 
     def live_peers(self):
-        return [("b", True)]
+        return ["b"]
 
     async def disconnect(self, text="carol"):
         return await self.task.requests["disconnect"](SimpleNamespace(about=text))

@@ -99,7 +99,7 @@ async def test_follow_up_ends_a_rekeyed_session_but_no_new_one(autojump_clock):
         served[:] = [each for each in served if bytes.fromhex(each.client) not in order.clients]
 
     def live_peers():
-        return [("alpha", False)] if trio.current_time() > back_s else []
+        return ["alpha"] if trio.current_time() > back_s else []
 
     daemon = SimpleNamespace(ask_mesh=ask_mesh, tell=tell, inspection=SimpleNamespace(live_peers=live_peers))
     daemon.report = reports.append

@@ -159,15 +159,7 @@ def test_stop_is_not_safe_while_its_target_has_a_failed_check():
     assert not judged_stop(STOP, replace(STATUS, members=(replace(ALIVE, failed_checks=1),))).safe
 
 
-@pytest.mark.parametrize(
-    ("cause", "fields"),
-    [
-        ("any wording", {"code": Code.SECOND_MANAGER, "about": ("192.0.2.9",)}),
-        ("both gossipsa and keepalived manage 192.0.2.9, so two hosts can hold it at once", {}),
-    ],
-    ids=["current", "0.6.0"],
-)
-def test_second_manager_is_recognised_by_its_code_or_an_older_text(cause, fields):
-    finding = problem(Check.ADDRESSES, cause, "", **fields)
+def test_second_manager_is_recognised_by_its_code():
+    finding = problem(Check.ADDRESSES, "any wording", "", code=Code.SECOND_MANAGER, about=("192.0.2.9",))
     assert not judged_stop(STOP, replace(STATUS, findings=(finding,))).safe
     assert "192.0.2.9" in keepalived_addresses(finding)

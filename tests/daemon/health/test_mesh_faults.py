@@ -37,11 +37,7 @@ class Node:
         )
 
     def live_peers(self):
-        return [
-            *((name, True) for name in self.mesh if name != self.name),
-            ("old", False),
-            ("observer", True),
-        ]
+        return [*(name for name in self.mesh if name != self.name), "observer"]
 
     def serves_clients(self, name):
         return name != "observer"

@@ -16,7 +16,7 @@ from gossipsa.backends.memory.kernel import MemoryKernelCounters
 from gossipsa.backends.strongswan.exporting.client_table import Neglected
 from gossipsa.backends.strongswan.exporting.follower import CounterName
 from gossipsa.daemon.metrics.counts import Count
-from gossipsa.daemon.metrics.metric_texts import RENAMED, TEXTS
+from gossipsa.daemon.metrics.metric_texts import TEXTS
 from gossipsa.daemon.metrics.metrics import Family, metric_families, render_text
 from gossipsa.daemon.metrics.metrics_server import MetricsUnavailableError, serve_metrics
 from gossipsa.status import GatewayStatus, IdentityStatus, MemberStatus, Rehearsal
@@ -119,29 +119,12 @@ def test_every_counter_of_the_charon_adapter_has_a_text() -> None:
     assert {f"ike_{name}" for name in names} == {name for name in TEXTS if name.startswith("ike_")} - {*Count}
 
 
-def test_renamed_counter_is_exported_under_both_names() -> None:
-    lines = render_text(all_families()).splitlines()
-    assert "gossipsa_sequence_number_reads_total 0" in lines
-    assert "gossipsa_counter_dumps_total 0" in lines
-    assert "gossipsa_counter_dumps_failed_total 0" in lines
-
-
 @pytest.mark.skipif(shutil.which("promtool") is None, reason="needs Debian's package prometheus")
-def test_promtool_objects_only_to_deprecated_names() -> None:
+@pytest.mark.parametrize("is_idle", [False, True])
+def test_promtool_has_no_complaint(*, is_idle: bool) -> None:
+    families = all_families() if is_idle else _families(*MESH)
     check = ["promtool", "check", "metrics"]
-    done = subprocess.run(
-        check, input=render_text(all_families()), capture_output=True, text=True, check=False
-    )
-    named = {line.split()[0] for line in done.stderr.splitlines()}
-    assert named == {f"gossipsa_{name}_total" for name in RENAMED}
-
-
-@pytest.mark.skipif(shutil.which("promtool") is None, reason="needs Debian's package prometheus")
-def test_promtool_has_no_complaint() -> None:
-    check = ["promtool", "check", "metrics"]
-    done = subprocess.run(
-        check, input=render_text(_families(*MESH)), capture_output=True, text=True, check=False
-    )
+    done = subprocess.run(check, input=render_text(families), capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
 
 

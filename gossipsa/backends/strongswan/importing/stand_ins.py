@@ -26,7 +26,7 @@ PREFIX = "gossipsa-import-"
 CONNECTION_IF_ID = Uncarried(
     inbound_spi=0, what="the connection sets an if_id; set it on the connection's children instead"
 )
-"""Stays in the client's record, because a standby with an older release must refuse the client."""
+"""Stays in the client's record, so that a standby that cannot carry it refuses the client."""
 _LISTS = ("esp_proposals", "ah_proposals", "local_ts", "remote_ts")
 _NO_PEER = {"version": "2", "local_addrs": ("127.0.0.1",), "remote_addrs": ("127.0.0.1",)}
 

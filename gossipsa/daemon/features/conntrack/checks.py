@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import ip_address, ip_network
 
 from gossipsa.daemon.doctor.comparison import pool_bounds
@@ -39,29 +39,21 @@ def compare_nat(gateways: Mapping[str, GatewayDigest], *, own: str) -> Iterator[
                         Check.ADDRESSES,
                         f"its NAT addresses for service address {address} differ from those of {home}, so "
                         "translated connections break when the address moves",
-                        "use the same `nat` under [addresses] on both gateways, with version 0.3.0 or later",
+                        "use the same `nat` under [addresses] on both gateways",
                         gateway="" if name == own else name,
                     )
 
 
 def check_connections(
-    hooks: Iterable[FirewallHook],
-    gateways: Mapping[str, GatewayDigest],
-    *,
-    own: str,
-    older: Sequence[str] = (),
+    hooks: Iterable[FirewallHook], gateways: Mapping[str, GatewayDigest], *, own: str
 ) -> Iterator[Finding]:
-    """Report this host's rules that depend on state which would not reach a client's next owner.
-
-    Args:
-        older: the gateways whose release cannot be asked for a digest.
-    """
+    """Report this host's rules that depend on state which would not reach a client's next owner."""
     ours = gateways[own]
     without = [
         name
         for name, digest in sorted(gateways.items())
         if not digest.replicates_connections and (name == own or digest.charon_version)
-    ] + list(older)
+    ]
     for hook in hooks:
         rules = [rule for rule in hook.rules() if _is_stateful(hook, rule, gateways)]
         where = f"chain {hook.chain} ({hook.program})"
@@ -71,8 +63,7 @@ def check_connections(
                 f"{where} {'applies source NAT' if hook.is_nat else 'filters by connection state'}, but "
                 f"connections are not replicated by {named(without)}: open connections can break in a "
                 "failover to or from there",
-                "run version 0.3.0 or later on every gateway, without `replicate = false` under "
-                f"[connections]; {_SEE}",
+                f"remove `replicate = false` under [connections] there; {_SEE}",
             )
         if fixed := [f"`{rule.text}`" for rule in rules if hook.is_nat and not _is_moving_nat(rule, ours)]:
             yield warning(

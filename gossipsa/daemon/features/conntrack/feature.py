@@ -83,7 +83,7 @@ class ConnectionsFeature(Feature):
         from gossipsa.daemon.features.conntrack.checks import check_connections, compare_nat  # noqa: PLC0415
 
         yield from compare_nat(mesh.digests, own=mesh.own)
-        yield from check_connections(mesh.firewall, mesh.digests, own=mesh.own, older=mesh.older)
+        yield from check_connections(mesh.firewall, mesh.digests, own=mesh.own)
 
 
 def replicates_connections(configuration: Configuration) -> bool:

@@ -42,7 +42,6 @@ _FILES_REST, _FILES_REST_MAX_S = 200, 300.0
 """While charon lists nothing new, the files are read again after this many times as long as that took."""
 _PEERS_MAX = 16
 _SHOWN_MAX = 12
-_TOO_OLD = "its gossipsa is too old to compare configurations"
 
 
 class _Answer(msgspec.Struct, frozen=True):
@@ -93,15 +92,15 @@ class DriftTask(Task):
         shown, peers = self._shown, self._peers()
         live = {self._daemon.inspection.name, *peers}
         skipped = [each for each in shown.not_compared if each.gateway in live]
-        if waiting := sorted(peers.keys() - self._answers.keys()):
+        if waiting := sorted({*peers} - self._answers.keys()):
             why = f"only {_PEERS_MAX} gateways are asked" if len(peers) > _PEERS_MAX else "not asked yet"
             skipped.append(uncompared("", f"{named(waiting)}: {why}", remedy="run `gossipsa doctor` there"))
         compared = tuple(name for name in shown.compared if name in live)
         return replace(shown, compared=compared, not_compared=tuple(skipped)) if peers else DriftStatus()
 
-    def _peers(self) -> dict[GatewayName, bool]:
+    def _peers(self) -> list[GatewayName]:
         inspection = self._daemon.inspection
-        return {name: able for name, able in inspection.live_peers() if inspection.serves_clients(name)}
+        return [name for name in inspection.live_peers() if inspection.serves_clients(name)]
 
     async def _watch(self) -> None:
         await trio.sleep(_INTERVAL_S / 3)
@@ -148,7 +147,7 @@ class DriftTask(Task):
             status = self._daemon.status()
             first = {*self._result.selectors, *(status.rehearsal.carried if status.rehearsal else ())}
             first.update(*(each.takers for each in status.addresses if each.holder == own))
-            peers = dict(sorted(peers.items(), key=lambda it: it[0] not in first)[:_PEERS_MAX])
+            peers = sorted(peers, key=lambda name: name not in first)[:_PEERS_MAX]
         names = [own, *peers] if peers else []
         answers: dict[str, _Answer] = dict.fromkeys(names, _Answer(problem="it did not answer in time"))
 
@@ -156,7 +155,7 @@ class DriftTask(Task):
             if name == own:
                 answers[name] = await self._read(at_once=at_once)
             else:
-                answers[name] = await self._ask(name, at_once) if peers[name] else _Answer(problem=_TOO_OLD)
+                answers[name] = await self._ask(name, at_once)
 
         with trio.move_on_after(_PATIENCE_S):
             async with trio.open_nursery() as nursery:
@@ -235,8 +234,7 @@ def decode_answer(data: bytes) -> _Answer:
     try:
         return msgspec.msgpack.decode(data, type=_Answer)
     except (msgspec.DecodeError, UnicodeError, RecursionError):
-        # An earlier release says in JSON that it does not know the topic.
-        return _Answer(problem=_TOO_OLD)
+        return _Answer(problem="its answer is invalid")
 
 
 def _packed(gateway: Inventory, listing: Listing, mesh: str) -> tuple[_Answer, float]:

@@ -27,12 +27,12 @@ class Carriers:
         inspection = self._inspection
         carried = inspection.rehearsal.carried if inspection.rehearsal is not None else {}
         standbys: dict[GatewayName, Standby] = {}
-        for name, can_answer in sorted(
+        for name in sorted(
             inspection.live_peers(),
-            key=lambda it: (it[0] != first, it[0] not in carried, not self._has_result(it[0])),
+            key=lambda it: (it != first, it not in carried, not self._has_result(it)),
         ):
             if len(standbys) < _STANDBYS_MAX and (found := inspection.standby(name)) is not None:
-                standbys[name] = Standby(boot=found[0].boot, addresses=found[1], can_answer=can_answer)
+                standbys[name] = Standby(boot=found[0].boot, addresses=found[1])
         return standbys
 
     def testable(self) -> list[GatewayName]:
@@ -44,8 +44,7 @@ class Carriers:
     def player(self) -> GatewayName | None:
         """The gateway that plays the synthetic client for this gateway's own path."""
         in_service = self._inspection.move_targets()
-        able = [name for name, each in self.standbys().items() if each.can_answer]
-        return min(able, key=lambda name: name not in in_service, default=None)
+        return min(self.standbys(), key=lambda name: name not in in_service, default=None)
 
     def situation(self) -> object:
         """What must not change while a drill runs, for its result to mean anything."""

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.daemon.features.drills.diagnosis import Evidence, diagnose
-from gossipsa.daemon.features.drills.exchange import SILENT, TOO_OLD, Exchange
+from gossipsa.daemon.features.drills.exchange import SILENT, Exchange
 from gossipsa.daemon.features.drills.logins import answers_ike
 from gossipsa.daemon.features.drills.messages import (
     NETWORKS_MAX,
@@ -60,7 +60,6 @@ class Standby:
     boot: bytes
     addresses: tuple[IpAddress, ...]
     """Its public IKE addresses."""
-    can_answer: bool
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -168,8 +167,6 @@ class Drills:
     ) -> tuple[DrillResult, bool]:
         """Returns the result, and whether a gateway was only busy."""
         name = GatewayName(subject.standby)
-        if not self._standbys[name].can_answer:
-            return _refused(subject, name, TOO_OLD)
         paths = [
             (local, public, theirs)
             for local, public in zip(
@@ -236,10 +233,7 @@ class Drills:
                 await self._exchange.ask(name, Finish(token=carry.token), within_s=_LAST_WORD_S)
             return _refused(subject, name, ready)
         endpoint, replies = Endpoint(theirs, ready.port), Replies()
-        others = [
-            self._name,
-            *(each for each, it in self._standbys.items() if each != name and it.can_answer),
-        ]
+        others = [self._name, *(each for each in self._standbys if each != name)]
         watch = Watch(
             token=carry.token,
             address=carry.address,
@@ -249,8 +243,7 @@ class Drills:
         )
         watching = await self._ask_all(others, watch)
         # Replies may go to any gateway, and one that does not block them would forward them unencrypted.
-        # An older version cannot, but it forwards a real client's replies in the same way.
-        missing = [each for each, it in watching.items() if not isinstance(it, Ready) and it is not TOO_OLD]
+        missing = [each for each, it in watching.items() if not isinstance(it, Ready)]
         try:
             if not missing:
                 await udp.connect((str(theirs), ready.port))

@@ -25,10 +25,9 @@ from gossipsa.daemon.request_boundary import RequestBoundary
 from gossipsa.identifiers import GatewayName, Secret
 from gossipsa.wire.codec import MessageDecodeError, encode
 
-TOO_OLD = Refusal(
-    objection=Objection.CANNOT_TEST,
-    cause="runs a version of gossipsa that has no drills",
-    remedy="upgrade it",
+INVALID = Refusal(objection=Objection.CANNOT_TEST, cause="sent an invalid answer", remedy="see its log")
+_NOT_UNDERSTOOD = Refusal(
+    objection=Objection.CANNOT_TEST, cause="did not understand the request", remedy="upgrade it"
 )
 SILENT = Refusal(
     objection=Objection.CANNOT_TEST, cause="did not answer in time", remedy="run `gossipsa verify` again"
@@ -100,8 +99,7 @@ class Exchange:
                     with trio.move_on_after(_LOOK_S):
                         return ANSWER_DECODER.decode(await answers.receive())
         except MessageDecodeError:
-            # Version 0.2.0 answers in JSON that it does not know the topic.
-            return TOO_OLD
+            return INVALID
         finally:
             self._waiting.pop(key, None)
         return SILENT
@@ -126,6 +124,6 @@ class Exchange:
             try:
                 answer = await self._answer(sender, REQUEST_DECODER.decode(question.body))
             except MessageDecodeError:
-                answer = TOO_OLD
+                answer = _NOT_UNDERSTOOD
             reply = AnswerGateway(number=question.number, answer=encode(answer))
             await self._tell(SayToGateway(to=sender, message=reply))

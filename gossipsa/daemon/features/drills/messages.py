@@ -120,8 +120,6 @@ class Finish(Value, frozen=True, tag=3):
     """Ends a `Carry` or a `Watch`. The answer, `Seen`, comes once the SAs and the route are gone."""
 
     token: Token
-    is_answered: bool = False
-    """Ignored, and never set: it makes earlier releases end the drill's block too soon."""
 
 
 class Stage(IntEnum):
@@ -167,7 +165,7 @@ class Ready(Value, frozen=True, tag=0):
     accepts_relay: bool = False
     """True if a program moves the standby's service addresses, and so may move the pools' routes too."""
     sees_flows: bool = False
-    """True if the standby wants TCP and UDP too. Versions up to 0.6.0 would take them for other packets."""
+    """True if the standby wants TCP and UDP too."""
 
 
 class Seen(Value, frozen=True, tag=1):

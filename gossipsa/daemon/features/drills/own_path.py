@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from gossipsa.daemon.features.drills.exchange import TOO_OLD, Exchange
+from gossipsa.daemon.features.drills.exchange import Exchange
 from gossipsa.daemon.features.drills.messages import (
     POOLS_MAX,
     Play,
@@ -19,7 +19,6 @@ from gossipsa.daemon.features.drills.messages import (
     PoolChild,
     Prefix,
     Results,
-    Run,
 )
 from gossipsa.daemon.features.drills.pools import Child, DrillPool
 from gossipsa.daemon.features.drills.settings import VerifySettings
@@ -42,10 +41,6 @@ async def drill_own_path(
     request = play_request(pools, settings)
     within_s = _ANSWER_S + settings.timeout_s
     answer = await exchange.ask(player, request, within_s=within_s, is_obsolete=is_obsolete)
-    if answer == TOO_OLD:
-        # An earlier release tests this gateway as a standby for its own pools.
-        run = Run(targets=settings.targets)
-        answer = await exchange.ask(player, run, within_s=within_s, is_obsolete=is_obsolete)
     found = answer.results if isinstance(answer, Results) else ()
     results = [replace(it, owner=own, dropped_by=it.dropped_by and own) for it in found if it.standby == own]
     return results[: POOLS_MAX * len(settings.targets)] or [

@@ -42,7 +42,7 @@ class ReplyRelay:
 
 def open_relay(inspection: Inspection, exchange: Exchange, request: Watch) -> ReplyRelay | None:
     """Return a relay if the standby accepts one, and this gateway holds a service address."""
-    if request.relay_to not in dict(inspection.live_peers()):
+    if request.relay_to not in inspection.live_peers():
         return None
     status = inspection.status(counts={}, with_clients=False, now_ns=monotonic_ns())
     held = next((each.address for each in status.addresses if each.state == "held"), None)

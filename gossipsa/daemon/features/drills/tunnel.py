@@ -128,15 +128,10 @@ class DrillKernel:
         self._route = route
 
     @asynccontextmanager
-    async def blocking(
-        self, address: IpAddress, *, lifetime_s: int, is_answered: object = None
-    ) -> AsyncIterator[None]:
+    async def blocking(self, address: IpAddress, *, lifetime_s: int) -> AsyncIterator[None]:
         """Drop the packets to an address that no other policy covers, so that none leaves unencrypted.
 
         The block stays for at least `LINGER_S` afterwards, and then expires.
-
-        Args:
-            is_answered: ignored. Callers of earlier releases may pass it.
         """
         try:
             await self._execute([_block(address, lifetime_s)], f"cannot block traffic to {address}")

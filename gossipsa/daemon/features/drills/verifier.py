@@ -21,7 +21,7 @@ from gossipsa.daemon.features.arrivals.links import connected_networks
 from gossipsa.daemon.features.drills.carriers import Carriers
 from gossipsa.daemon.features.drills.comparison import with_blame, with_differences
 from gossipsa.daemon.features.drills.drills import RUN_S, Drills, Standby
-from gossipsa.daemon.features.drills.exchange import TOO_OLD, Exchange
+from gossipsa.daemon.features.drills.exchange import Exchange
 from gossipsa.daemon.features.drills.messages import Answer, Objection, Play, Refusal, Request, Results, Run
 from gossipsa.daemon.features.drills.own_path import drill_own_path, requested
 from gossipsa.daemon.features.drills.participant import Participant
@@ -149,19 +149,18 @@ class Verifier:
         except ValueError as error:
             raise GossipsaError(str(error)) from None
         inspection = self._inspection
-        owners = {name: can for name, can in inspection.live_peers() if inspection.serves_clients(name)}
-        owners[inspection.name] = True
+        owners = [*filter(inspection.serves_clients, inspection.live_peers()), inspection.name]
         if owner is not None:
             if owner not in owners:
                 raise GossipsaError(f"no gateway named {owner[:64]} is up; `gossipsa members` lists them")
-            owners = {GatewayName(owner): owners[GatewayName(owner)]}
+            owners = [GatewayName(owner)]
         results: list[DrillResult] = []
         slots, end_s = trio.CapacityLimiter(_OWNERS_AT_ONCE), trio.current_time() + _ANSWER_S
 
         async def ask(name: GatewayName) -> None:
             async with slots:
                 left_s = max(0.0, end_s - trio.current_time())
-                answer = await self._exchange.ask(name, request, within_s=left_s) if owners[name] else TOO_OLD
+                answer = await self._exchange.ask(name, request, within_s=left_s)
             results.extend(_results_of(name, answer))
 
         async with trio.open_nursery() as nursery:

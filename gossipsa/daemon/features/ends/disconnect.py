@@ -20,7 +20,7 @@ logger = logging.getLogger(__name__)
 _PATIENCE_S, _ASK_AGAIN_S = 8.0, 0.25
 _NAMED_MAX = 8
 _FOLLOW_UPS_MAX = 300
-"""One a second. A gateway of an older version never answers."""
+"""One a second."""
 
 
 async def disconnect(daemon: Daemon, request: Request) -> Disconnection:
@@ -63,7 +63,7 @@ async def follow_up(daemon: Daemon, owner: GatewayName, sessions: list[Session])
     wanted = {(each.identity, each.virtual_ips) for each in sessions}
     for _ in range(_FOLLOW_UPS_MAX):
         await trio.sleep(1)
-        while owner not in dict(daemon.inspection.live_peers()):  # noqa: ASYNC110
+        while owner not in daemon.inspection.live_peers():  # noqa: ASYNC110
             await trio.sleep(1)
         found = None
         with RequestBoundary("follow-up of disconnect", daemon.report):
@@ -110,7 +110,7 @@ def _unasked(daemon: Daemon, answer: MeshAnswer) -> dict[str, str]:
     for member in daemon.status().members:
         name = GatewayName(member.name)
         if name not in answer.answers and (inspection.serves_clients(name) or not member.boot):
-            unasked[member.name] = reasons.get(member.state, "it has not answered, or runs an older version")
+            unasked[member.name] = reasons.get(member.state, "it has not answered")
     for own, found in answer.answers.items():
         if not found.is_complete:
             unasked[own] = "its gossipsa has not found all of charon's clients yet"

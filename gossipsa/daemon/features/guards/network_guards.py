@@ -71,7 +71,7 @@ class NetworkGuards:
         *,
         directory: Path,
         read_pools: Callable[[], Awaitable[Iterable[IpNetwork] | None]],
-        live_peers: Callable[[], Iterable[tuple[GatewayName, bool]]],
+        live_peers: Callable[[], Iterable[GatewayName]],
         tell: Callable[[Input], Awaitable[None]],
         report: Callable[[Report], None],
         boot_id_file: Path = _BOOT_ID_FILE,
@@ -130,7 +130,6 @@ class NetworkGuards:
         try:
             name, networks = decode_answer(message.answer)
         except ValueError:
-            # An older release answers that it does not know the topic.
             return True
         if self._exchange.answered(heard.sender, name, now_s=trio.current_time()) and name != self._name:
             home = self._home(name)
@@ -251,7 +250,7 @@ class NetworkGuards:
         answers = self._exchange.take_answers(self._homes)
         if not questions and not answers:
             return
-        live = {name for name, takes_questions in self._live_peers() if takes_questions}
+        live = set(self._live_peers())
         self._exchange.keep_subscribers(live)
         encoded = {
             home: encode_answer(home, self._homes[home].networks()) for home in {each[1] for each in answers}

@@ -203,7 +203,7 @@ class Recorder:
                 absence.account.expected = absence.clients
                 self._failures[origin] = absence.account
             else:
-                # The origin's account has the cause, unless it runs an older version.
+                # The origin's account has the cause.
                 self._begin(origin, "handed over", planned=True)
         return self._extend(origin)
 

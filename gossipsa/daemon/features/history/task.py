@@ -108,8 +108,8 @@ class HistoryTask(Task):
         inspection = self._daemon.inspection
         peers = {
             name: inspection.standby(name)
-            for name, understands in inspection.live_peers()[:_PEERS_MAX]
-            if understands and inspection.serves_clients(name)
+            for name in inspection.live_peers()[:_PEERS_MAX]
+            if inspection.serves_clients(name)
         }
         self._informed = {name: it for name, it in self._informed.items() if (name, it) in peers.items()}
         for rank, (name, instance) in enumerate(peers.items()):

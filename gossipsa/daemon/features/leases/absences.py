@@ -30,13 +30,8 @@ class Absences:
         self._unanswered: dict[GatewayName, int] = {}
 
     def live(self) -> set[GatewayName]:
-        """The gateways that can be asked. Observers and the first release reserve no leases."""
-        inspection = self._inspection
-        return {
-            name
-            for name, can_answer in inspection.live_peers()
-            if can_answer and inspection.serves_clients(name)
-        }
+        """The gateways that can be asked. Observers reserve no leases."""
+        return set(filter(self._inspection.serves_clients, self._inspection.live_peers()))
 
     def known(self) -> set[GatewayName]:
         """The live gateways, and those that are neither live nor removed."""

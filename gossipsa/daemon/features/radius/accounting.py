@@ -237,7 +237,7 @@ class RadiusAccounting:
         accountant = self._accountant
         while True:
             await trio.sleep(_TICK_S)
-            self._last_live |= dict.fromkeys(self._peers(), _now())
+            self._last_live |= dict.fromkeys(self._inspection.live_peers(), _now())
             self._learn()
             accountant.finish_departures(now=_now())
             if not self._is_busy():
@@ -303,14 +303,11 @@ class RadiusAccounting:
         return client not in self._held and self._inspection.takeover_state(client) is not None
 
     async def _tell_all(self, message: SeekSessions | ReportSessions) -> None:
-        for name in self._peers():
+        for name in self._inspection.live_peers():
             await self._tell(SayToGateway(to=name, message=message))
 
-    def _peers(self) -> list[GatewayName]:
-        return [name for name, is_new in self._inspection.live_peers() if is_new]
-
     def _stop_delay_s(self) -> float:
-        rank = sum(name < self._inspection.name for name in self._peers())
+        rank = sum(name < self._inspection.name for name in self._inspection.live_peers())
         return self._settings.stop_delay_s + _STAGGER_S * min(rank, _STAGGER_MAX)
 
     async def _command_charon(self) -> None:

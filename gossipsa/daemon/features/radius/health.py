@@ -23,8 +23,7 @@ def _no_server(others: Sequence[str]) -> tuple[str, str]:
     return (
         f"cannot continue the RADIUS sessions of {named(others)}: clients that move here lose their "
         "accounting and Session-Timeout",
-        "name the server in charon.plugins.eap-radius there, keep `[radius] enabled` on, and run gossipsa "
-        "0.3.0 or later",
+        "name the server in charon.plugins.eap-radius there, and keep `[radius] enabled` on",
     )
 
 

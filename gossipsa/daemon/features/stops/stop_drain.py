@@ -307,7 +307,7 @@ class StopDrain:
         return in_service - self.notices.just_finished()
 
     def _moving(self) -> set[str]:
-        return self.notices.senders(Phase.MOVING) & {name for name, _ in self._inspection.live_peers()}
+        return self.notices.senders(Phase.MOVING) & set(self._inspection.live_peers())
 
     def _returning(self) -> set[str]:
         return self._moving() | self.notices.senders(Phase.RESTARTING)

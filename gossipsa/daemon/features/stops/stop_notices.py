@@ -61,8 +61,8 @@ class StopNotices:
 
     async def announce(self, phase: Phase) -> None:
         notice = AskGateway(number=0, topic=_TOPIC, subject=phase.value)
-        for name, understands in self._inspection.live_peers()[:_NOTIFIED_MAX]:
-            if understands and self._inspection.serves_clients(name):
+        for name in self._inspection.live_peers()[:_NOTIFIED_MAX]:
+            if self._inspection.serves_clients(name):
                 await self._tell(SayToGateway(to=name, message=notice))
 
     def hear(self, heard: HeardFromGateway) -> None:

@@ -14,7 +14,7 @@ def _digest(**fields) -> GatewayDigest:
     return GatewayDigest(unix_s=0, charon_version="6.0.1", **usual | fields)
 
 
-def _causes(rule: str, other: GatewayDigest | None = None, older: tuple[str, ...] = ()) -> list[str]:
+def _causes(rule: str, other: GatewayDigest | None = None) -> list[str]:
     if rule.startswith("-A"):
         table = "nat" if "POSTROUTING" in rule else "filter"
         hooks = iptables_hooks(f"*{table}\n{rule}\nCOMMIT\n", program="iptables", version=4)
@@ -24,7 +24,7 @@ def _causes(rule: str, other: GatewayDigest | None = None, older: tuple[str, ...
             f"table inet t {{\n\tchain c {{\n\t\ttype {hook} priority 0;\n\t\t{rule}\n\t}}\n}}\n"
         )
     gateways = {"a": _digest(), "b": other or _digest()}
-    return [each.cause for each in check_connections(hooks, gateways, own="a", older=older)]
+    return [each.cause for each in check_connections(hooks, gateways, own="a")]
 
 
 @pytest.mark.parametrize(
@@ -49,7 +49,7 @@ def test_nat_to_an_address_that_does_not_move_is_named(rule: str, is_lost: bool)
 )
 def test_a_stateful_filter_is_named_if_a_gateway_does_not_replicate(rule: str) -> None:
     assert _causes(rule) == []
-    (cause,) = _causes(rule, _digest(replicates_connections=False), older=("c",))
+    (cause,) = _causes(rule, _digest(replicates_connections=False))
     assert "not replicated by b, c" in cause
 
 

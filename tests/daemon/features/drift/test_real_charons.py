@@ -246,7 +246,7 @@ def comparing(b, answer, note_change=list):
             ),
             inspection=SimpleNamespace(
                 name="b",
-                live_peers=lambda: [("a", True)],
+                live_peers=lambda: ["a"],
                 serves_clients=bool,
                 address_holders=dict,
                 keep_narrowing=len,

@@ -2,10 +2,9 @@
 
 from types import SimpleNamespace
 
-import pytest
 from msgspec.structs import replace
 
-from gossipsa.daemon.features.drills.exchange import TOO_OLD
+from gossipsa.daemon.features.drills.exchange import INVALID
 from gossipsa.daemon.features.drills.messages import Results
 from gossipsa.daemon.features.drills.own_path import drill_own_path
 from tests.daemon.features.drills.test_schedule import DROPPED, SETTINGS, UNANSWERED, WORKS
@@ -20,13 +19,12 @@ async def played(*answers):
     return await drill_own_path(SimpleNamespace(ask=ask), [], SETTINGS, own="b", player="a", is_obsolete=bool)
 
 
-@pytest.mark.parametrize("first", [(), (TOO_OLD,)])
-async def test_player_cannot_accuse_a_third_gateway(first):
+async def test_player_cannot_accuse_a_third_gateway():
     results = (replace(DROPPED, dropped_by="c"), UNANSWERED, replace(WORKS, standby="c"))
-    assert await played(*first, Results(results=results)) == [
+    assert await played(Results(results=results)) == [
         replace(each, owner="b") for each in (DROPPED, UNANSWERED)
     ]
 
 
 async def test_refusal_is_no_success():
-    assert [each.outcome for each in await played(TOO_OLD, TOO_OLD)] == ["not-checked"]
+    assert [each.outcome for each in await played(INVALID)] == ["not-checked"]

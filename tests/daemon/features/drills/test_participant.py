@@ -26,7 +26,7 @@ async def _watch(participant, address, token=TOKENS[0]):
 
 async def _pass(participant):
     await _watch(participant, RESERVED)
-    await participant.answer("a", Finish(token=TOKENS[0], is_answered=True))
+    await participant.answer("a", Finish(token=TOKENS[0]))
 
 
 async def _in_progress(participant):

@@ -38,7 +38,7 @@ class Owner(Verifier):
             address_holders=dict,
             roles=Counter,
             site_connections=list,
-            live_peers=lambda: [(name, True) for name in self.boots],
+            live_peers=lambda: list(self.boots),
             standby=lambda name: (GatewayInstance(name, self.boots[name]), ()),
             move_targets=lambda: self.in_service,
             keep_failed_drills=lambda drills: setattr(self, "failed", [each.standby for each, _ in drills]),
@@ -201,8 +201,8 @@ async def test_replies_end_an_alarm_that_no_drill_can_end(owner, is_alone, has_r
     assert bool(owner.failed) != (is_alone and has_replies)
 
 
-async def test_gateway_that_cannot_be_asked_fails_the_verification_of_the_mesh(owner, autojump_clock):
-    owner.mesh.live_peers = lambda: [("b", False), ("c", False)]
+async def test_gateway_that_does_not_answer_fails_the_verification_of_the_mesh(owner, autojump_clock):
+    owner.mesh.live_peers = lambda: ["b", "c"]
     owner.mesh.serves_clients = "b".__eq__
     verification = await owner.verify([], None)
     assert not verification.works

@@ -45,7 +45,7 @@ class Host:
             kernel,
             directory=directory,
             read_pools=self._read_pools,
-            live_peers=lambda: [(GatewayName(each), True) for each in mesh],
+            live_peers=lambda: list(mesh),
             tell=self._send,
             report=self.reports.append,
             boot_id_file=directory / "boot_id",
@@ -121,7 +121,7 @@ async def test_pools_are_guarded_from_the_first_move_on_and_passed_on(tmp_path: 
         assert c.guarded == b.guarded
 
 
-@pytest.mark.parametrize("has_record", [True, False], ids=["older release", "ticket"])
+@pytest.mark.parametrize("has_record", [True, False], ids=["no answer yet", "ticket"])
 async def test_pool_is_assumed_if_the_home_gateway_told_nothing(tmp_path: Path, has_record: bool) -> None:
     async with running(tmp_path, "b") as (b,):
         if has_record:
@@ -160,7 +160,7 @@ async def test_client_is_refused_if_its_address_family_cannot_be_guarded(
         ("a", b'{"other": ' + b"[" * 100_000),
         ("c", encode_answer(GatewayName("a"), [prefix_of(ip_network(OTHER_POOL))])),
     ],
-    ids=["older release", "invalid network", "invalid text", "deep nesting", "not asked"],
+    ids=["unknown topic", "invalid network", "invalid text", "deep nesting", "not asked"],
 )
 async def test_unusable_answers_and_state_are_ignored(tmp_path: Path, sender: str, answer: bytes) -> None:
     (tmp_path / "b").mkdir()

@@ -239,7 +239,7 @@ async def test_gateway_without_gossipsa_is_absent_if_it_expects_no_clients(
 
 async def test_observers_and_old_versions_are_not_asked(new, autojump_clock):
     inspection = new.rig.core.inspection
-    inspection.live_peers = lambda: [("gateway", True), ("old", False), ("observer", True)]
+    inspection.live_peers = lambda: ["gateway", "observer"]
     inspection.serves_clients = lambda name: name != "observer"
     assert new.host.live_peers() == {"gateway"}
 
