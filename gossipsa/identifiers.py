@@ -11,7 +11,6 @@ from msgspec import Meta
 
 BOOT_ID_BYTES = 16
 CLIENT_ID_BYTES = 16
-SPI_BYTES = 4
 IKE_SPI_BYTES = 8
 EPOCH_COUNTER_MAX = 1 << 62
 """Far above what takeovers reach, and still a MessagePack integer."""

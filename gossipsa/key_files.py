@@ -169,21 +169,6 @@ def write_file(file: Path, data: bytes) -> None:
         raise _file_error(file, "written", error) from None
 
 
-def write_new_file(file: Path, text: str) -> None:
-    """Create a world-readable file and its directory. Raises ConfigurationError if the file exists."""
-    try:
-        make_directory(file.parent)
-        with file.open("x", encoding="utf-8") as opened:
-            opened.write(text)
-            opened.flush()
-            os.fsync(opened.fileno())
-        sync_directory(file)
-    except FileExistsError:
-        raise ConfigurationError(f"{file}: already exists, and was not overwritten") from None
-    except OSError as error:
-        raise _file_error(file, "written", error) from None
-
-
 def append_to_file(file: Path, text: str) -> None:
     """Add lines to a file, creating it if necessary. Raises ConfigurationError."""
     try:

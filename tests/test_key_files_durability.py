@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from gossipsa.cli.setup.plan.plan import FilePlan
-from gossipsa.key_files import append_to_file, write_new_file, write_private_file
+from gossipsa.key_files import append_to_file, write_private_file
 
 
 def write_planned(file, text):
@@ -16,7 +16,6 @@ def write_planned(file, text):
 @pytest.mark.parametrize(
     ("write", "name"),
     [
-        (write_new_file, "a/b/file"),
         (write_private_file, "a/b/file"),
         (write_planned, "a/b/file"),
         (append_to_file, "file"),

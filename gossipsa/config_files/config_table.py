@@ -17,8 +17,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from gossipsa.config_files.input_files import CONFIGURATION_BYTES_MAX, file_bytes
-from gossipsa.config_files.setting_checks import SettingError
-from gossipsa.config_files.setting_checks import key_of_field as key_of_field  # noqa: PLC0414
+from gossipsa.config_files.setting_checks import SettingError, key_of_field
 from gossipsa.config_files.spellings import host_address, network_or_address
 from gossipsa.errors import CallerError, ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress, IpNetwork

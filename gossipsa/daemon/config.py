@@ -21,8 +21,7 @@ from gossipsa.backends.addresses.settings import (
 )
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.config_files.config_table import ConfigTable, read_toml
-from gossipsa.config_files.seeds import MESH_PORT as MESH_PORT  # noqa: PLC0414
-from gossipsa.config_files.seeds import SeedName, take_seeds
+from gossipsa.config_files.seeds import MESH_PORT, SeedName, take_seeds
 from gossipsa.config_files.setting_checks import SettingError
 from gossipsa.core.model.cookie_only import CookieOnlySettings
 from gossipsa.core.model.ike_addresses import IkeAddresses

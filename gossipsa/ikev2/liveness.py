@@ -18,14 +18,13 @@ from gossipsa.ikev2.message import Message, decode_message, encode_message
 from gossipsa.ikev2.payloads import RawPayload
 from gossipsa.ikev2.registry import (
     DiffieHellmanGroup,
-    EncryptionTransform,
     ExchangeType,
-    IntegrityTransform,
     PayloadType,
     PrfTransform,
     ProtocolId,
     TransformType,
 )
+from gossipsa.ipsec.transforms import EncryptionTransform, IntegrityTransform
 
 KEY_EXCHANGE_BYTES = 96
 """Length of a public value of the 768-bit MODP group."""

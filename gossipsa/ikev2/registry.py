@@ -8,21 +8,6 @@ from __future__ import annotations
 
 from enum import IntEnum
 
-from gossipsa.ipsec.transforms import EncryptionTransform, IntegrityTransform
-
-__all__ = [
-    "DiffieHellmanGroup",
-    "EncryptionTransform",
-    "ExchangeType",
-    "IntegrityTransform",
-    "NotifyType",
-    "PayloadType",
-    "PrfTransform",
-    "ProtocolId",
-    "TransformType",
-    "describe",
-]
-
 
 class ExchangeType(IntEnum):
     """Exchange types (RFC 7296 section 3.1)."""

@@ -18,7 +18,7 @@ from gossipsa.backends.kernel.backend import (
 )
 from gossipsa.backends.kernel.sa_keys import SaKey
 from gossipsa.backends.reconciler.calls import Batch
-from gossipsa.backends.reconciler.client_parts import block_of, outbound_blocks
+from gossipsa.backends.reconciler.client_parts import block_of, traffic_pairs
 from gossipsa.backends.reconciler.entry import Step
 from gossipsa.core.model import effects
 from gossipsa.core.model.effects import Effect, ListenForClients
@@ -151,7 +151,7 @@ class Careless(Driver):
     async def perform(self, step: Step, batch: Batch, as_usual: _AsUsual) -> None:
         await as_usual()
         for entry in batch if step is Step.CLEAR else ():
-            self.host.kernel.delete_outbound_policies(outbound_blocks(entry.state))
+            self.host.kernel.delete_outbound_policies([*map(block_of, traffic_pairs(entry.state))])
 
 
 class Greedy(Driver):

@@ -21,16 +21,10 @@ from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ikev2.notify import Notify
 from gossipsa.ikev2.payloads import Payload, RawPayload
 from gossipsa.ikev2.reconnect import REDIRECT_SUPPORTED
-from gossipsa.ikev2.registry import (
-    DiffieHellmanGroup,
-    EncryptionTransform,
-    ExchangeType,
-    NotifyType,
-    PayloadType,
-    PrfTransform,
-)
+from gossipsa.ikev2.registry import DiffieHellmanGroup, ExchangeType, NotifyType, PayloadType, PrfTransform
 from gossipsa.ipsec.security_association import ChildSa, ClientState, Identity, IkeSa, IkeSpis, IpsecMode
 from gossipsa.ipsec.traffic_selector import TrafficSelector
+from gossipsa.ipsec.transforms import EncryptionTransform
 from sim.world.habits import BEHIND_NAT, Habits, Quirk
 
 ESP_SPI_BYTES = 4

@@ -22,11 +22,12 @@ import trio
 from rich.table import Table
 
 from gossipsa.backends.batches import in_turns
-from gossipsa.backends.ike_daemon import ActivateIkeSa, IkeDaemonStarted, ImportClient
+from gossipsa.backends.ike_daemon import ActivateIkeSa, ImportClient
 from gossipsa.backends.reconciler.entry import Step
 from gossipsa.backends.reconciler.loop import BATCH_MAX
 from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.core.model.inputs import IkeDaemonStarted
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import ClientState, Identity
 from tests.backends.strongswan import real_charon

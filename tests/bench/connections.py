@@ -26,12 +26,12 @@ from unittest import mock
 import trio
 from rich.table import Table
 
+from gossipsa.backends.netlink.framing import NETLINK_NETFILTER
 from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.cli.demo.gateway_processes import GatewayProcess, comes_true, run_gateways
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
 from gossipsa.core.model.flows import Flow
 from gossipsa.daemon.features.conntrack import flow_keeper
-from gossipsa.daemon.features.conntrack.messages import NETLINK_NETFILTER
 from gossipsa.daemon.features.conntrack.table import ConntrackTable
 from gossipsa.identifiers import Endpoint
 from tests.bench.takeover.measure import BenchError, _know_each_other, cpu_s

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from rich.table import Table
 
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel, XfrmSettings, open_xfrm_kernel
-from gossipsa.backends.reconciler.client_parts import client_routes, outbound_blocks
+from gossipsa.backends.reconciler.client_parts import client_routes
 from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon.clients.upkeep import SWEEP_S, Upkeep
@@ -28,6 +28,7 @@ from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import ClientState
 from tests.backends.kernel.rigs import prepare_network, run
 from tests.backends.kernel.samples import GATEWAY
+from tests.backends.reconciler.bench import outbound_blocks
 from tests.bench.takeover.measure import BenchError
 
 CLIENTS = 10_000

@@ -5,7 +5,6 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterator
 from functools import partial
-from random import Random
 
 from gossipsa.core.failover.message_ids.message_id_sync import MessageIdSync
 from gossipsa.core.failover.switchover.stray_clients import StrayClients
@@ -20,14 +19,7 @@ from gossipsa.ikev2.notify import decode_notify
 from gossipsa.ikev2.payloads import decode_chain
 from gossipsa.ikev2.registry import PayloadType
 from gossipsa.ipsec.esp import EspCipher, EspKeys, open_esp, peek_esp, seal_esp
-from gossipsa.ipsec.security_association import IkeSpis
-from gossipsa.ipsec.traffic_selector import (
-    TrafficSelectorDecodeError,
-    decode_traffic_selectors,
-    encode_traffic_selectors,
-)
 from gossipsa.ipsec.transforms import EncryptionTransform
-from tests.client_states import make_child
 from tests.core.failover.keys.test_expected_requests import EXPECTED, Taker, request
 from tests.core.failover.message_ids.test_used_message_ids import SPOKE_NS, Session
 from tests.core.failover.switchover.test_stray_clients import Keeper
@@ -74,14 +66,6 @@ def targets() -> Iterator[Target]:
         seeds=plain,
         input_bytes_max=MESSAGE_BYTES_MAX,
         covers=(name_of(is_sign_of_life),),
-    )
-    yield Target(
-        name="traffic-selectors",
-        run=decode_traffic_selectors,
-        refuses=(TrafficSelectorDecodeError,),
-        seeds=(_selectors(),),
-        input_bytes_max=MESSAGE_BYTES_MAX,
-        covers=(name_of(decode_traffic_selectors),),
     )
     yield from _messages_of_clients()
     yield from _esp(captured.esp)
@@ -187,10 +171,6 @@ def _open_sealed(data: bytes, keys: IkeKeys) -> object:
 
 def _chain(data: bytes) -> object:
     return decode_chain(data[0] if data else 0, data[1:])
-
-
-def _selectors() -> bytes:
-    return encode_traffic_selectors(make_child(IkeSpis(bytes(8), bytes(8)), Random(1)).local_selectors * 3)
 
 
 def _esp(packets: tuple[bytes, ...]) -> Iterator[Target]:

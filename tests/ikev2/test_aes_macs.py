@@ -4,8 +4,9 @@ import pytest
 
 from gossipsa.ikev2.keymat import derive_ike_keys
 from gossipsa.ikev2.prf import prf, prf_plus
-from gossipsa.ikev2.registry import EncryptionTransform, IntegrityTransform, PrfTransform
+from gossipsa.ikev2.registry import PrfTransform
 from gossipsa.ipsec.cipher_suite import cipher_suite
+from gossipsa.ipsec.transforms import EncryptionTransform, IntegrityTransform
 
 XCBC, CMAC = PrfTransform.AES128_XCBC, PrfTransform.AES128_CMAC
 COUNT = bytes(range(64))

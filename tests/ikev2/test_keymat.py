@@ -6,8 +6,9 @@ import pytest
 
 from gossipsa.ikev2.keymat import KeymatInputError, derive_child_keys, derive_ike_keys
 from gossipsa.ikev2.prf import prf, prf_key_bytes, prf_plus
-from gossipsa.ikev2.registry import EncryptionTransform, IntegrityTransform, PrfTransform
+from gossipsa.ikev2.registry import PrfTransform
 from gossipsa.ipsec.cipher_suite import UnsupportedTransformError
+from gossipsa.ipsec.transforms import EncryptionTransform, IntegrityTransform
 
 SHA256 = PrfTransform.HMAC_SHA2_256
 

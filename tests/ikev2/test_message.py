@@ -21,8 +21,9 @@ from gossipsa.ikev2.message import (
 )
 from gossipsa.ikev2.notify import Notify, no_additional_addresses
 from gossipsa.ikev2.payloads import RawPayload
-from gossipsa.ikev2.registry import EncryptionTransform, ExchangeType, PayloadType, PrfTransform
+from gossipsa.ikev2.registry import ExchangeType, PayloadType, PrfTransform
 from gossipsa.ipsec.cipher_suite import CipherInputError
+from gossipsa.ipsec.transforms import EncryptionTransform
 from tests.vectors.ike_samples import CIPHER_SUITES, messages, sample_keys
 
 CBC = sample_keys(CIPHER_SUITES[0])

@@ -24,8 +24,8 @@ from gossipsa.daemon.admin.admin_client import decode_answer
 from gossipsa.identifiers import IKE_SPI_BYTES, ClientId, Endpoint
 from gossipsa.ikev2.header import NON_ESP_MARKER
 from gossipsa.ikev2.nat_detection import NatCondition
-from gossipsa.ikev2.registry import EncryptionTransform
 from gossipsa.ipsec.security_association import ClientState, Identity
+from gossipsa.ipsec.transforms import EncryptionTransform
 from gossipsa.wire.codec import encode
 from tests.lab import strongswan, topology
 from tests.lab.gossipsa_node import GossipsaNode

@@ -7,7 +7,7 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from gossipsa.backends.strongswan.settings import IKE_SA_TABLE_SIZE, POLICY_HASHING, UNUSED_MARK
+from gossipsa.backends.strongswan.settings import IKE_SA_TABLE_SIZE, UNUSED_MARK
 from tests.lab import topology
 from tests.lab.certificates import CertificateAuthority
 from tests.lab.client_kind import Authentication, ClientKind
@@ -206,7 +206,14 @@ def gateway_charon(
             }}
         }}
         kernel-netlink {{
-{POLICY_HASHING}
+            spdh_thresh {{
+                ipv4 {{
+                    lbits = 0
+                }}
+                ipv6 {{
+                    lbits = 0
+                }}
+            }}
             {f"fwmark = {UNUSED_MARK}" if kind.has_large_pools else ""}
             roam_events = {"yes" if kind.service is None else "no"}
         }}""",

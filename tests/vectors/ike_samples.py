@@ -8,7 +8,8 @@ from gossipsa.ikev2.keymat import IkeKeys, derive_ike_keys
 from gossipsa.ikev2.message import Message
 from gossipsa.ikev2.notify import Notify
 from gossipsa.ikev2.payloads import Delete, Payload, RawPayload
-from gossipsa.ikev2.registry import EncryptionTransform, IntegrityTransform, PayloadType, PrfTransform
+from gossipsa.ikev2.registry import PayloadType, PrfTransform
+from gossipsa.ipsec.transforms import EncryptionTransform, IntegrityTransform
 
 CIPHER_SUITES: tuple[tuple[int, int | None, int | None], ...] = (
     *(

@@ -8,9 +8,7 @@ from functools import lru_cache
 from gossipsa.backends.kernel.backend import ClientRoute, KernelSa, OutboundBlock, SaId
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.prefix import Prefix, covering_prefix, host_prefix
-from gossipsa.core.model.ineligible_reasons import IneligibleReason
-from gossipsa.errors import CallerError
-from gossipsa.identifiers import ClientId, IpAddress
+from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState, SaCounters, ends_of
 from gossipsa.ipsec.traffic_selector import TrafficSelector
 
@@ -23,10 +21,6 @@ SaPair = tuple[SaId, SaId]
 
 Pair = tuple[Prefix, Prefix | None]
 """Traffic between a client's network and a network on the gateway's side. None matches any address."""
-
-
-class UnblockableError(CallerError):
-    """Both of a client's traffic selectors cover all addresses, so a block would cut off the gateway too."""
 
 
 def inbound_id(state: ClientState, child: ChildSa) -> SaId:
@@ -59,28 +53,6 @@ def traffic_pairs(state: ClientState) -> tuple[Pair, ...]:
         if address not in carried and not any(remote.holds(address) for remote in carried):
             pairs[address, None] = None
     return tuple(pairs)
-
-
-def outbound_blocks(state: ClientState) -> tuple[OutboundBlock, ...]:
-    """Return the blocks that stop all ESP to a client: one per pair, so that clients can share them.
-
-    Raises:
-        UnblockableError: a block would have to cover all traffic.
-    """
-    return tuple(map(block_of, _blockable(traffic_pairs(state))))
-
-
-def blocks_of(
-    states: Mapping[ClientId, ClientState],
-) -> tuple[dict[ClientId, tuple[Pair, ...]], dict[ClientId, str]]:
-    """Return the pairs to block for each client, and the reasons for the clients that cannot be blocked."""
-    blocks, reasons = {}, {}
-    for client, state in states.items():
-        try:
-            blocks[client] = _blockable(traffic_pairs(state))
-        except UnblockableError as error:
-            reasons[client] = str(error)
-    return blocks, reasons
 
 
 def block_of(pair: Pair) -> OutboundBlock:
@@ -171,18 +143,6 @@ def children_in(sas: Sas, state: ClientState) -> tuple[ChildSa, ...]:
         for child in state.children
         if outbound_id(state, child) in sas and inbound_id(state, child) in sas
     )
-
-
-def _blockable(pairs: tuple[Pair, ...]) -> tuple[Pair, ...]:
-    for remote, local in pairs:
-        if local is not None and remote.length == local.length == 0:
-            raise UnblockableError(
-                IneligibleReason.SELECTORS.because(
-                    "both traffic selectors cover all addresses, so the client's traffic cannot be blocked "
-                    "separately during a takeover; narrow local_ts or remote_ts"
-                )
-            )
-    return pairs
 
 
 @lru_cache(maxsize=1 << 10)

@@ -5,12 +5,8 @@ This works because an SA's packet counter advances together with its sequence nu
 
 from __future__ import annotations
 
-import msgspec
-
-from gossipsa.backends.kernel.backend import KernelSa, SaId, SetNumbers, SetPacketLimit
-from gossipsa.backends.reconciler.client_parts import Sas, children_in, inbound_id, outbound_id
+from gossipsa.backends.kernel.backend import KernelSa, SaId, SetPacketLimit
 from gossipsa.ipsec.lanes import CREATOR_REKEY, LANE_PACKETS, SHARED_END, SHARED_FIRST
-from gossipsa.ipsec.security_association import ChildSa, ClientState
 
 SENT_MARGIN = 4096
 """Sequence numbers skipped when an SA is reinstalled. Packets already past the block may be numbered after
@@ -67,37 +63,3 @@ def last_number_of(sa: KernelSa) -> int:
     An SA without a packet limit belongs to its creator, which has not set the limit yet.
     """
     return sa.packet_limit if is_fenced(sa) else CREATOR_LAST
-
-
-def limit_as_before(sa: KernelSa, *, sent: int) -> SetPacketLimit:
-    """Return the limits for a reinstalled SA that continues after `sent` in its previous range."""
-    last = last_number_of(sa)
-    if sent < CREATOR_REKEY < last:
-        # Override the IKE daemon's new limits, which assume a count from zero.
-        return msgspec.structs.replace(creator_limit(sa), keeps_lower=False)
-    return lane_limit(sa.id, sent=sent, last=last)
-
-
-def usable_children(state: ClientState, sas: Sas) -> tuple[ChildSa, ...]:
-    """Return the CHILD_SAs that are among `sas` and have sequence numbers left."""
-    return tuple(
-        child
-        for child in children_in(sas, state)
-        if (outbound := sas[outbound_id(state, child)]).sent < last_number_of(outbound)
-    )
-
-
-def fences_as_before(state: ClientState, sas: Sas) -> tuple[list[SetPacketLimit], list[SetNumbers]]:
-    """Return the limits and numbers with which a client's reinstalled SAs continue after `sas`."""
-    limits: list[SetPacketLimit] = []
-    numbers: list[SetNumbers] = []
-    for child in state.children:
-        outbound, inbound = sas[outbound_id(state, child)], sas[inbound_id(state, child)]
-        # Near the limit, the margin takes all remaining numbers. The next packet then causes a rekey.
-        sent = max(outbound.sent, min(outbound.sent + SENT_MARGIN, last_number_of(outbound)))
-        limits.append(limit_as_before(outbound, sent=sent))
-        numbers.append(SetNumbers(id=outbound.id, sent=sent))
-        numbers.append(
-            SetNumbers(id=inbound.id, received=inbound.received, window_bitmap=inbound.window_bitmap)
-        )
-    return limits, numbers

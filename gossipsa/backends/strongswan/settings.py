@@ -18,18 +18,9 @@ IKE_SA_TABLE_SIZE = 4_096
 """The recommended value of charon.ikesa_table_size."""
 POOL_FALLBACK_S = 20
 """How long after its start charon opens the pools of the ha plugin by itself."""
-POLICY_HASHING = """\
-            spdh_thresh {
-                ipv4 {
-                    lbits = 0
-                }
-                ipv6 {
-                    lbits = 0
-                }
-            }"""
-"""Advised in charon.plugins.kernel-netlink for thousands of clients. On Linux 6.1 it changes which of two
-overlapping policies of equal priority applies."""
 POLICY_HASH_BITS = "charon.plugins.kernel-netlink.spdh_thresh.ipv{}.lbits"
+"""0 is advised for thousands of clients. On Linux 6.1 it changes which of two overlapping policies of equal
+priority applies."""
 PROCESS_ROUTE = "charon.process_route"
 ROUTING_MARK, UNUSED_MARK = "charon.plugins.kernel-netlink.fwmark", "!0x67737061"
 """If its routing rule excludes a mark, charon can look up one route where it would otherwise read all."""

@@ -10,9 +10,10 @@ from collections.abc import Callable
 from ipaddress import IPv4Address
 
 from gossipsa.identifiers import CLIENT_ID_BYTES, IKE_SPI_BYTES, ClientId, Endpoint, Secret
-from gossipsa.ikev2.registry import DiffieHellmanGroup, EncryptionTransform, PrfTransform
+from gossipsa.ikev2.registry import DiffieHellmanGroup, PrfTransform
 from gossipsa.ipsec.security_association import ChildSa, ClientState, Identity, IkeSa, IkeSpis, IpsecMode
 from gossipsa.ipsec.traffic_selector import TrafficSelector
+from gossipsa.ipsec.transforms import EncryptionTransform
 
 Draw = Callable[[int], bytes]
 """Returns that many random bytes."""

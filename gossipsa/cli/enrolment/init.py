@@ -34,8 +34,9 @@ from gossipsa.cli.setup.plan.survey import survey_host
 from gossipsa.cli.setup.plan.toml_edit import parse_setting
 from gossipsa.config_files.config_table import parse_endpoint
 from gossipsa.config_files.input_files import path_exists
+from gossipsa.config_files.seeds import MESH_PORT
 from gossipsa.config_files.spellings import host_address, network_or_address
-from gossipsa.daemon.config import MESH_PORT, Configuration, load_configuration
+from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
 from gossipsa.daemon.doctor.interfaces import InterfaceAddress
 from gossipsa.errors import ConfigurationError

@@ -18,8 +18,8 @@ from gossipsa.daemon.admin.admin_client import DaemonRefusedError, DaemonUnreach
 from gossipsa.daemon.config import load_configuration
 from gossipsa.daemon.doctor.examine import examine
 from gossipsa.daemon.doctor.firewall_rules import list_firewall
-from gossipsa.daemon.doctor.mesh_diagnosis import Diagnosis as Diagnosis  # noqa: PLC0414
 from gossipsa.daemon.doctor.mesh_diagnosis import (
+    Diagnosis,
     MeshReports,
     affects_health,
     diagnose_alone,
@@ -144,11 +144,6 @@ def _converted(answers: dict[str, Any], kind: type[T]) -> dict[str, T]:
         except msgspec.ValidationError:
             continue
     return found
-
-
-def read_examinations(answers: dict[str, Any], *, but: str) -> dict[str, Examination]:
-    """The examinations by gateway, except one gateway's. An answer that cannot be decoded is left out."""
-    return {name: each for name, each in _converted(answers, Examination).items() if name != but}
 
 
 def render(diagnosis: Diagnosis) -> Iterator[str]:

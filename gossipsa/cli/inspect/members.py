@@ -44,7 +44,7 @@ def add_members(parser: argparse.ArgumentParser) -> None:
 def _members(options: argparse.Namespace) -> None:
     answers = msgspec.convert(ask(options.config, "members"), MeshAnswers)
     own = msgspec.convert(next(iter(answers.answers.values())), GatewayStatus)
-    members = [_own_line(own, answers), *(_line(member, answers) for member in own.members)]
+    members = [_own_line(own), *(_line(member, answers) for member in own.members)]
     members.sort(key=lambda member: str(member["name"]))
     if options.json:
         print_json({"gateway": own.name, "mesh": own.identity.mesh, "members": members})
@@ -69,14 +69,7 @@ def _members(options: argparse.Namespace) -> None:
         print(line, file=sys.stderr)
 
 
-def _own_line(own: GatewayStatus, answers: MeshAnswers) -> dict[str, Any]:
-    """The row of this gateway. A daemon before 0.3.0 does not report its address, but its peers do."""
-    seen_at = (
-        member["address"]
-        for answer in answers.answers.values()
-        for member in answer["members"]
-        if member["name"] == own.name
-    )
+def _own_line(own: GatewayStatus) -> dict[str, Any]:
     return {
         "name": own.name,
         "state": "alive",
@@ -86,7 +79,7 @@ def _own_line(own: GatewayStatus, answers: MeshAnswers) -> dict[str, Any]:
             *(["charon down"] if own.ike_daemon_down else []),
             *(["failed check"] if any(each.has_failed for each in own.tracked) else []),
         ],
-        "address": own.address or next(seen_at, None),
+        "address": own.address,
         "round_trip_ms": None,
         "version": own.version,
         "clients": own.served,

@@ -100,7 +100,6 @@ def look_out(
     silent: Sequence[str],
     unserved: Iterable[Unserved],
     films: Sequence[Film],
-    now: float,
     not_asked: int = 0,
     moves: Iterable[Last] = (),
     total: int = 0,
@@ -109,8 +108,7 @@ def look_out(
 
     Args:
         statuses: of the gateway that was asked, followed by all others that answered.
-        silent: gateways that did not answer, or are too old to be asked.
-        now: unused; accepted for existing callers.
+        silent: gateways that did not answer.
         not_asked: how many gateways were skipped, because the mesh is too large to ask all.
         moves: the results of planned moves.
         total: see `assess`.
@@ -148,7 +146,7 @@ def look_out(
 def _unchecked(own: GatewayStatus, silent: Sequence[str], not_asked: int) -> Iterator[Reason]:
     for member in own.members:
         if member.state == "alive" and member.name in silent:
-            cause = "did not report its clients: it is slow, sent an invalid answer, or runs version 0.1.0"
+            cause = "did not report its clients: it is slow, or sent an invalid answer"
             yield not_checked_reason(member.name, cause, "run `gossipsa status` there")
     if not_asked:
         cause = f"the mesh is too large to query fully, so the most distant {not_asked} were skipped"

@@ -193,7 +193,6 @@ class MeshWatch:
             silent=answers.silent,
             unserved=reports,
             films=self.films(),
-            now=now_s(),
             not_asked=answers.not_asked,
             moves=self._moves.results(),
             total=self._total.update(statuses, reports, now_s=time.monotonic()),

@@ -12,7 +12,6 @@ from gossipsa.backends.strongswan.settings import HA_PORT, IKE_SA_TABLE_SIZE, Ch
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
 from gossipsa.daemon.doctor.login_checks import check_logins
 from gossipsa.daemon.doctor.pool_checks import check_ha_pools, check_pools
-from gossipsa.daemon.doctor.pool_checks import check_routes as check_routes  # noqa: PLC0414
 from gossipsa.daemon.doctor.remedies import RESTART_CHARON, RUN_INIT, reload_command
 from gossipsa.daemon.finding_codes import Code
 from gossipsa.examination import Check, Finding, named, problem, warning

@@ -19,8 +19,7 @@ from gossipsa.backends.strongswan.files.charon_configuration import (
 )
 from gossipsa.backends.strongswan.files.configuration_file import find_file, included_files, text_of
 from gossipsa.backends.strongswan.files.ipsec_conf import parse_lines
-from gossipsa.backends.strongswan.files.pool_listing import Pool as Pool  # noqa: PLC0414
-from gossipsa.backends.strongswan.files.pool_listing import list_pools
+from gossipsa.backends.strongswan.files.pool_listing import Pool, list_pools
 from gossipsa.backends.strongswan.ha.lease_messages import CONNECTION as LEASE_CONNECTION
 from gossipsa.backends.strongswan.vici.sa_listing import ListedConnection, connections_in, ike_sas_in
 from gossipsa.backends.strongswan.vici.vici import ViciCommands, message_of

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Sequence
 
-from gossipsa.daemon.doctor.comparison import compare as compare  # noqa: PLC0414
 from gossipsa.daemon.health.conditions import Condition, Severity
 from gossipsa.daemon.health.summary import status_reasons
 from gossipsa.examination import Check, Finding, named, problem, warning

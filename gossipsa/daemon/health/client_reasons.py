@@ -83,9 +83,7 @@ def protection_reasons(status: GatewayStatus) -> Iterator[Reason]:
         yield about(Condition.NOT_CHECKED, cause, "try again in a few seconds; charon must be running")
     elif status.owned and status.rehearsal is None:
         cause = "has not reported which clients are protected"
-        yield about(
-            Condition.NOT_CHECKED, cause, "try again in a few seconds; if it runs version 0.1.0, upgrade it"
-        )
+        yield about(Condition.NOT_CHECKED, cause, "try again in a few seconds")
 
 
 def stranded_reasons(statuses: Iterable[GatewayStatus]) -> Iterator[Reason]:

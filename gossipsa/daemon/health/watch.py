@@ -145,7 +145,6 @@ class HealthWatch:
                 has_unserved=(has_unserved and had_unserved) or bool(self._unrepaired()),
             )
             faults = self._add_faults(faults)
-            # Faults are repeated, because the core withholds them while an old release is in the mesh.
             if faults != none or told != none:
                 await self._tell(faults)
             told, had_unserved = faults, has_unserved

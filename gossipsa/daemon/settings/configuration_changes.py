@@ -6,7 +6,8 @@ from collections import defaultdict
 from collections.abc import Iterator
 from operator import attrgetter, itemgetter
 
-from gossipsa.config_files.config_table import key_of_field, settings_fields
+from gossipsa.config_files.config_table import settings_fields
+from gossipsa.config_files.setting_checks import key_of_field
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.settings.declaration import Key, Table, declared
 

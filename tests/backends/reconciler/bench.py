@@ -13,7 +13,7 @@ from trio.testing import wait_all_tasks_blocked
 from gossipsa.backends.kernel.backend import IkeDatagram, KernelSa
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.data_paths import own_reqid
-from gossipsa.backends.reconciler.client_parts import inbound_id, outbound_id
+from gossipsa.backends.reconciler.client_parts import block_of, inbound_id, outbound_id, traffic_pairs
 from gossipsa.backends.reconciler.host import Host, Safeguards
 from gossipsa.backends.reconciler.loop import Loop
 from gossipsa.backends.reconciler.reconciler import HostEffect, Reconciler
@@ -70,6 +70,10 @@ def make_host(kernel, ike, report, *, paths=None, announces_own=False) -> Host:
 
 class KilledError(Exception):
     """Ends an instance without any cleanup, like SIGKILL."""
+
+
+def outbound_blocks(state):
+    return tuple(map(block_of, traffic_pairs(state)))
 
 
 class WatchedKernel(RecordingKernel):

@@ -1,8 +1,7 @@
 """Which blocks the periodic check lifts: only those that drop a served client's traffic without a reason."""
 
-from gossipsa.backends.reconciler.client_parts import outbound_blocks
 from gossipsa.core.model.effects import BlockClient
-from tests.backends.reconciler.bench import Bench
+from tests.backends.reconciler.bench import Bench, outbound_blocks
 
 
 async def check(bench: Bench, times: int) -> list[list[bytes]]:

@@ -11,10 +11,10 @@ from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.data_paths import NotInstalledError
 from gossipsa.backends.kernel.scope import Scope
 from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import TunnelInterface
-from gossipsa.backends.reconciler.client_parts import client_routes, outbound_blocks, sa_ids
+from gossipsa.backends.reconciler.client_parts import client_routes, sa_ids
 from gossipsa.core.model.inputs import ArmedForwarded, ArmingPossible, ClientFailed, ClientsArmed
 from gossipsa.errors import KernelError
-from tests.backends.reconciler.bench import with_same_traffic
+from tests.backends.reconciler.bench import outbound_blocks, with_same_traffic
 from tests.backends.reconciler.test_arming import arm_of, forward_of, patch_of
 from tests.backends.reconciler.test_scopes import ANY, BRANCH, OFFICE, POLICY_BASED, RED, Sites
 from tests.daemon.recorders import FIRST, LAST, activate_of, install_of, remove_of

@@ -11,11 +11,11 @@ from gossipsa.backends.kernel.data_paths import OwnPolicy, own_reqid
 from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import TunnelInterface
 from gossipsa.backends.memory.sad import Operation
 from gossipsa.backends.reconciler.adoption import RECORDS_WAIT_S
-from gossipsa.backends.reconciler.client_parts import outbound_blocks, sa_ids, traffic_pairs
+from gossipsa.backends.reconciler.client_parts import sa_ids, traffic_pairs
 from gossipsa.backends.reconciler.entry import Unknown
 from gossipsa.backends.reconciler.orders import Found
 from gossipsa.core.model.effects import AdoptClients, DeleteUnusedRoutes
-from tests.backends.reconciler.bench import with_same_traffic
+from tests.backends.reconciler.bench import outbound_blocks, with_same_traffic
 from tests.backends.reconciler.test_bypass_conditions import ROUTE_BASED
 from tests.backends.reconciler.test_scopes import BRANCH, EACH_ITS_OWN, OFFICE, Sites
 from tests.daemon.recorders import activate_of, install_of

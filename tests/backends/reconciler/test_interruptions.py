@@ -14,10 +14,7 @@ from gossipsa.backends.kernel.backend import (
     Answer,
 )
 from gossipsa.backends.memory.sad import Operation
-from gossipsa.backends.reconciler.client_parts import (
-    outbound_blocks,
-    sa_ids,
-)
+from gossipsa.backends.reconciler.client_parts import sa_ids
 from gossipsa.core.model.effects import (
     AdoptClients,
     UnblockClient,
@@ -28,7 +25,14 @@ from gossipsa.core.model.inputs import (
 from gossipsa.errors import IkeDaemonUnavailableError
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
-from tests.backends.reconciler.bench import Bench, KilledError, restore_of, route_of, with_same_traffic
+from tests.backends.reconciler.bench import (
+    Bench,
+    KilledError,
+    outbound_blocks,
+    restore_of,
+    route_of,
+    with_same_traffic,
+)
 from tests.daemon.recorders import (
     FIRST,
     LAST,

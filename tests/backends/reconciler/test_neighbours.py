@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from gossipsa.backends.kernel.backend import SetNumbers
 from gossipsa.backends.kernel.prefix import prefix_of
 from gossipsa.backends.memory.sad import Operation
-from gossipsa.backends.reconciler.client_parts import outbound_blocks, sa_pairs
+from gossipsa.backends.reconciler.client_parts import sa_pairs
 from gossipsa.backends.reconciler.live_sas import CreatorLimits
 from gossipsa.backends.reconciler.orders import Changed
 from gossipsa.backends.reconciler.packet_limits import CREATOR_LAST
@@ -20,7 +20,7 @@ from gossipsa.core.model.inputs import ClientFailed, ClientInstalled
 from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ikev2.rekey_support import _MS_WINDOWS
 from gossipsa.ipsec.lanes import CREATOR_REKEY
-from tests.backends.reconciler.bench import restore_of, route_of, with_same_traffic
+from tests.backends.reconciler.bench import outbound_blocks, restore_of, route_of, with_same_traffic
 from tests.backends.reconciler.test_scopes import (
     ANY,
     BLUE,

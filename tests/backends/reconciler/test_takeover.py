@@ -13,11 +13,7 @@ from gossipsa.backends.kernel.backend import (
     SetNumbers,
 )
 from gossipsa.backends.memory.sad import Operation
-from gossipsa.backends.reconciler.client_parts import (
-    UnblockableError,
-    outbound_blocks,
-    outbound_id,
-)
+from gossipsa.backends.reconciler.client_parts import outbound_id
 from gossipsa.backends.reconciler.orders import Changed
 from gossipsa.core.model.effects import (
     AdoptClients,
@@ -34,7 +30,7 @@ from gossipsa.core.model.inputs import (
 from gossipsa.identifiers import CLIENT_ID_BYTES, ClientId, IpAddress
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.ipsec.traffic_selector import TrafficSelector
-from tests.backends.reconciler.bench import Bench, route_of, with_same_traffic
+from tests.backends.reconciler.bench import Bench, outbound_blocks, route_of, with_same_traffic
 from tests.client_states import after_a_rekey
 from tests.daemon.recorders import (
     EPOCH,
@@ -466,15 +462,6 @@ def test_wide_selectors_are_blocked_with_their_sources_only() -> None:
     blocks = outbound_blocks(_with_remote(state, (everywhere,)))
 
     assert [(len(block.sources), block.destinations[0].end) for block in blocks] == [(1, everywhere.end)]
-
-
-def test_everything_to_everything_is_not_blocked() -> None:
-    _, state = make_client(1)
-    everywhere = _range("0.0.0.0", "255.255.255.255")
-    (child,) = state.children
-    child = replace(child, local_selectors=(everywhere,), remote_selectors=(everywhere,))
-    with pytest.raises(UnblockableError):
-        outbound_blocks(replace(state, children=(child,)))
 
 
 async def test_client_that_cannot_be_blocked_is_not_installed(bench: Bench, autojump_clock) -> None:

@@ -21,5 +21,5 @@ def test_total_stays_during_a_failover_and_then_follows_the_reports():
     held = Unserved(counts={"edinburgh": {"silent": 7}}, clients=())
     assert total.update(survivors, [held], now_s=10) == 167
     assert total.update(survivors, (), now_s=11) == 160
-    shown = look_out(survivors, silent=(), unserved=(), films=(), now=0, total=200)
+    shown = look_out(survivors, silent=(), unserved=(), films=(), total=200)
     assert shown.title == "Degraded: 4 of 5 gateways up, 160 of 200 clients protected"

@@ -23,7 +23,7 @@ from tests.cli.web.told_mesh import ToldMesh
 def outlook(mesh: ToldMesh, *, silent=(), unserved=(), films=(), **own: object) -> Outlook:
     statuses = [mesh.status(name) for name in mesh.alive if name not in silent]
     statuses[0] = msgspec.structs.replace(statuses[0], **own)
-    return look_out(statuses, silent=silent, unserved=unserved, films=films, now=1_000.0)
+    return look_out(statuses, silent=silent, unserved=unserved, films=films)
 
 
 def waiting(why: str, count: int = 1) -> Unserved:
@@ -109,7 +109,7 @@ def test_partition_between_two_others_is_seen() -> None:
         for member in statuses[1].members
     )
     statuses[1] = msgspec.structs.replace(statuses[1], members=members)
-    told = look_out(statuses, silent=(), unserved=(), films=(), now=0.0)
+    told = look_out(statuses, silent=(), unserved=(), films=())
     assert {each.name: each.remarks for each in told.gateways}["dublin"] == ("declared dead by brussels",)
     assert (told.level, told.lines[0].text[:13]) == ("warning", "dublin: is up")
 

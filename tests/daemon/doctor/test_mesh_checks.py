@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from gossipsa.daemon.doctor.mesh_checks import check_mesh, check_paths, compare
+from gossipsa.daemon.doctor.comparison import compare
+from gossipsa.daemon.doctor.mesh_checks import check_mesh, check_paths
 from gossipsa.examination import ConnectionDigest, GatewayDigest
 from gossipsa.status import ClientStatus, GatewayStatus, Happening, IdentityStatus, MemberStatus
 

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.daemon.doctor.charon_checks import check_routes
-from gossipsa.daemon.doctor.charon_facts import Pool
+from gossipsa.backends.strongswan.files.pool_listing import Pool
 from gossipsa.daemon.doctor.interfaces import without_route
+from gossipsa.daemon.doctor.pool_checks import check_routes
 
 _INSIDE = "GOSSIPSA_ROUTE_TEST"
 _ROUTED, _UNROUTED, _FORBIDDEN, _UNROUTED_6 = map(

@@ -16,7 +16,8 @@ from hypothesis import strategies as st
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.cli.demo.mesh_authority import MeshAuthority
-from gossipsa.config_files.config_table import key_of_field, parse_endpoint, settings_fields
+from gossipsa.config_files.config_table import parse_endpoint, settings_fields
+from gossipsa.config_files.setting_checks import key_of_field
 from gossipsa.core.model.settings import ReplicationSettings, TakeoverSettings
 from gossipsa.core.swim.settings import LAN, WAN
 from gossipsa.daemon.config import load_configuration

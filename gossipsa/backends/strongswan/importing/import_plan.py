@@ -7,8 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-import msgspec
-
 from gossipsa.backends.strongswan.ha.ha_attributes import Attribute, MessageType, WireFormat
 from gossipsa.backends.strongswan.ha.ha_codec import HaMessage, HaTrafficSelector, HaValue, IkeId
 from gossipsa.backends.strongswan.ha.sa_translation import split_bits
@@ -126,18 +124,6 @@ def segment_flip_messages(segment: int) -> tuple[HaMessage, HaMessage]:
     take = HaMessage(MessageType.SEGMENT_TAKE, ((Attribute.SEGMENT, segment),))
     drop = HaMessage(MessageType.SEGMENT_DROP, ((Attribute.SEGMENT, segment),))
     return take, drop
-
-
-def resync_message(segment_count: int) -> HaMessage:
-    """Return the message that requests all of charon's IKE_SAs. It makes charon rekey every CHILD_SA."""
-    segments = tuple((Attribute.SEGMENT, segment) for segment in range(1, segment_count + 1))
-    return HaMessage(MessageType.RESYNC, segments)
-
-
-def with_local_endpoint(state: ClientState, local: Endpoint) -> ClientState:
-    """Return a client's state with another local endpoint in all its IKE_SAs."""
-    sas = tuple(msgspec.structs.replace(sa, local=local) for sa in state.ike_sas)
-    return msgspec.structs.replace(state, ike_sas=sas)
 
 
 def _ike_id(spis: IkeSpis, *, we_initiated: bool) -> tuple[Attribute, HaValue]:

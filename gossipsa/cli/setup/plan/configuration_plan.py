@@ -28,7 +28,8 @@ from gossipsa.cli.setup.plan.toml_edit import TomlValue, set_key, toml_text
 from gossipsa.cli.setup.plan.track_plan import routed_links
 from gossipsa.cli.setup.plan.vrrp_plan import used_by_clients
 from gossipsa.config_files.config_table import read_toml
-from gossipsa.daemon.config import IKE_NAT_PORT, IKE_PORT, MESH_PORT, Configuration, load_configuration
+from gossipsa.config_files.seeds import MESH_PORT
+from gossipsa.daemon.config import IKE_NAT_PORT, IKE_PORT, Configuration, load_configuration
 from gossipsa.daemon.settings.config_keys import fields_as_keys
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import socket
 
+from gossipsa.backends.netlink.framing import NETLINK_NETFILTER
 from gossipsa.backends.netlink.sockets import NetlinkSocket
 from gossipsa.backends.packets import bpf
-from gossipsa.daemon.features.conntrack.messages import CT_DELETE, EVENT_GROUPS, NETLINK_NETFILTER
+from gossipsa.daemon.features.conntrack.messages import CT_DELETE, EVENT_GROUPS
 
 _BUFFER_BYTES = 16 << 20
 """Room for about 25,000 events."""

@@ -22,7 +22,6 @@ from gossipsa.backends.netlink.framing import (
     Buffer,
     NetlinkFormatError,
 )
-from gossipsa.backends.netlink.framing import NETLINK_NETFILTER as NETLINK_NETFILTER  # noqa: PLC0414
 from gossipsa.core.model.flows import (
     ICMP,
     ICMPV6,

@@ -8,7 +8,7 @@ from contextlib import ExitStack
 
 import trio
 
-from gossipsa.backends.netlink.framing import HEADER, NetlinkRefusal
+from gossipsa.backends.netlink.framing import HEADER, NETLINK_NETFILTER, NetlinkRefusal
 from gossipsa.backends.netlink.sockets import RequestSocket
 from gossipsa.core.model.flows import (
     ICMP,
@@ -24,7 +24,6 @@ from gossipsa.core.model.inputs import FlowsChanged
 from gossipsa.daemon.features.conntrack.event_socket import EventSocket
 from gossipsa.daemon.features.conntrack.messages import (
     CT_DELETE,
-    NETLINK_NETFILTER,
     decode_flow,
     encode_creation,
     encode_deletion,

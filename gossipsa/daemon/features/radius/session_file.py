@@ -10,7 +10,6 @@ import logging
 from pathlib import Path
 
 from gossipsa.backends.kernel.backend import SaId
-from gossipsa.backends.strongswan.vici.charon_run import charon_run as charon_run  # noqa: PLC0414
 from gossipsa.config_files.input_files import RECORDS_BYTES_MAX, file_bytes
 from gossipsa.daemon.features.radius.packet import RadiusFormatError, decode_attributes
 from gossipsa.daemon.features.radius.session import Request, Session

@@ -16,9 +16,7 @@ from gossipsa.backends.strongswan.importing.import_plan import (
     import_stages,
     message_id_message,
     remote_address_message,
-    resync_message,
     segment_flip_messages,
-    with_local_endpoint,
 )
 from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ipsec.security_association import ClientState
@@ -131,11 +129,3 @@ def test_the_other_messages_say_what_they_are_for(rekeyed: ClientState) -> None:
         HaMessage(MessageType.SEGMENT_TAKE, ((Attribute.SEGMENT, 7),)),
         HaMessage(MessageType.SEGMENT_DROP, ((Attribute.SEGMENT, 7),)),
     )
-    assert resync_message(3).values(Attribute.SEGMENT, int) == (1, 2, 3)
-
-
-def test_a_client_is_moved_to_another_gateway_in_all_generations(rekeyed: ClientState) -> None:
-    local = Endpoint(address=IPv4Address("203.0.113.5"), port=4500)
-    moved = with_local_endpoint(rekeyed, local)
-    assert {sa.local for sa in moved.ike_sas} == {local}
-    assert moved.children == rekeyed.children
