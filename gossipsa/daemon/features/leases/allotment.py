@@ -87,10 +87,7 @@ class Allotment:
         ]
         self._holders, self._turn = max(1, is_holder + len(rivals)), sum(other < name for other in rivals)
         self._are_several = self._holders > 1
-        self._is_mixed = any(each.is_earlier_release for each in self._all)
-        self._block = _RESERVES_A_BLOCK * self._reserve
-        if not self._is_mixed:
-            self._block = min(self._block, -(-self._end // self._holders))
+        self._block = min(_RESERVES_A_BLOCK * self._reserve, -(-self._end // self._holders))
         self._margin = MARGIN if self._are_several else self._reserve // 2 + 1
         self._claimed = union(each.claimed for each in self._all)
         self._open = (ledger.held | between(self._top, self._end)) & ~busy
@@ -98,17 +95,12 @@ class Allotment:
 
     def claims(self, peer: Share) -> Bits:
         """What a gateway may lease without asking."""
-        if peer.allotted is not None:
-            return peer.claimed | peer.allotted | (0 if peer.is_current else peer.served | peer.intent)
-        ahead = peer.next_addresses(self._reserve * (1 + (peer.is_holder and self._are_several)))
-        if self._is_holder and peer.is_current and not peer.is_holder:
-            # A standby of an earlier release makes way by itself.
-            ahead &= self._ledger.held
-        return peer.claimed | ahead
+        is_absent = peer.top is not None and not peer.is_current
+        return peer.claimed | peer.allotted | (peer.served | peer.intent if is_absent else 0)
 
     def firm_claims(self, peer: Share) -> Bits:
         """What a gateway does not give up for the asking, because its charon may lease it soon."""
-        if peer.allotted is None or peer.top is None or not peer.is_current:
+        if peer.top is None or not peer.is_current:
             return self.claims(peer)
         is_near_end = self._end - peer.top <= AFFORDABLE
         return peer.claimed | peer.allotted & peer.next_addresses(AFFORDABLE if is_near_end else self._block)
@@ -116,8 +108,8 @@ class Allotment:
     def _after_answers(self) -> Bits:
         """Give up what another gateway has a better right to, or asks for."""
         top, reserve = self._top, self._reserve
-        lost = union(self.claims(each) if each.allotted is None else each.claimed for each in self._live)
-        lost |= union(each.allotted or 0 for each in self.seniors)
+        lost = union(each.claimed for each in self._live)
+        lost |= union(each.allotted for each in self.seniors)
         needed = between(top, top + (self._margin if self._is_holder else reserve))
         lost |= union(each.intent for each in self._live if not each.is_late) & ~needed
         own = self._ledger.allotted & self._open & ~lost
@@ -156,9 +148,6 @@ class Allotment:
     def to_ask_for(self) -> Bits:
         """The addresses of the layout that this gateway lacks, as far as it may ask for them."""
         wanted = self.layout & self._open & ~self.own
-        if self._is_mixed:
-            # An earlier release may claim any address that it holds, so these are asked for when needed.
-            wanted &= ~self._ledger.held
         if not self._is_holder:
             kept = self._claimed | union(map(self.claims, () if self.is_at_limit else self._absent))
             return wanted & between(self._place, self._place + self._reserve) & ~kept
@@ -221,7 +210,7 @@ class Allotment:
         has_passed_own = self._is_end_near and (self._are_several or bool(self.own & self._ledger.held))
         kept = self._claimed | self._yielded
         for each in self._all:
-            if each.allotted is None or not each.is_holder or (has_passed_own and not each.is_current):
+            if not each.is_holder or (has_passed_own and not each.is_current):
                 kept |= self.claims(each)
             else:
                 count = self._block if self._are_several else self._reserve
@@ -238,9 +227,8 @@ class Allotment:
         top, reserve = self._top, self._reserve
         holders = [each.top for each in self._all if each.is_holder and each.top is not None]
         standbys = [each for each in self._all if not each.is_holder]
-        taken = self._used | self._claimed | union(each.allotted or 0 for each in standbys)
+        taken = self._used | self._claimed | union(each.allotted for each in standbys)
         taken |= union(each.intent for each in self.seniors if not each.is_holder)
-        taken |= union(each.next_addresses(reserve) for each in standbys if each.allotted is None)
         # After a takeover, this gateway could not use the last addresses before those of a former holder.
         margin = reserve // 2 + 1
         is_near = any(top - max(reserve, self._margin) < each < top + reserve + margin for each in holders)

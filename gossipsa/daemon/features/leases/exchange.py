@@ -31,7 +31,7 @@ Hex = Annotated[str, msgspec.Meta(pattern=r"^[0-9a-f]+\Z", max_length=WINDOW // 
 
 
 class _Answer(msgspec.Struct, omit_defaults=True):
-    """A `Share`. An earlier release answers with an error, which reads as no share."""
+    """A `Share`. A gateway without such a pool may answer with an error, which reads as no share."""
 
     served: Hex = "0"
     blocked: Hex = "0"
@@ -42,6 +42,7 @@ class _Answer(msgspec.Struct, omit_defaults=True):
     wants: Annotated[int, msgspec.Meta(ge=0)] = 0
     current: bool = True
     allotted: bytes | None = None
+    """Present whenever `top` is, even if it is empty: 0.8.0 takes its absence for an older gateway."""
     intent: bytes = b""
     tenants: Annotated[tuple[Tenant, ...], msgspec.Meta(max_length=TENANTS_MAX)] = ()
 
@@ -60,18 +61,16 @@ def unpack(data: bytes) -> Bits:
 
 
 def encode_share(share: Share) -> bytes:
-    # An earlier release reads the intent for held addresses from `blocked`.
-    blocked = share.blocked | share.intent & below(share.top or 0)
     answer = _Answer(
         served=f"{share.served:x}",
-        blocked=f"{blocked:x}",
+        blocked=f"{share.blocked:x}",
         claimed=f"{share.claimed:x}",
         fixed=f"{share.fixed:x}",
         top=share.top,
         holder=share.is_holder,
         wants=share.wants,
         current=share.is_current,
-        allotted=None if share.allotted is None else pack(share.allotted),
+        allotted=None if share.top is None else pack(share.allotted),
         intent=pack(share.intent & ~share.blocked),
         tenants=share.tenants,
     )
@@ -89,7 +88,7 @@ def decode_share(data: bytes, pool: Range) -> Share:
         served=int(answer.served, 16) & whole,
         blocked=int(answer.blocked, 16) & whole & ~intent,
         claimed=int(answer.claimed, 16) & whole,
-        allotted=None if answer.allotted is None else unpack(answer.allotted) & whole,
+        allotted=unpack(answer.allotted or b"") & whole,
         intent=intent,
         fixed=int(answer.fixed, 16) & whole,
         top=answer.top,

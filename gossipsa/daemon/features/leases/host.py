@@ -189,7 +189,7 @@ class LeaseHost(LeaseWatcher):
                 share = replace(
                     share,
                     claimed=share.claimed | claimed,
-                    allotted=(share.allotted or 0) | allotted,
+                    allotted=share.allotted | allotted,
                     intent=share.intent | intent,
                     top=ledger.top + shift,
                     is_holder=is_holder,

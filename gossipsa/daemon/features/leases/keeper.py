@@ -179,9 +179,6 @@ class Keeper:
         ledger.stuck &= plan.foreign
         if not self.awaited:
             ledger.allotted &= plan.allotment.layout | plan.to_give()
-        if any(each.is_earlier_release for each in self.peers.values()):
-            # That release does not know what is allotted, and may claim any address that it holds.
-            ledger.allotted &= ~ledger.held
         plan = await self._negotiate(plan)
         if is_resized and not plan.used:
             await self._give(ledger.held)
@@ -252,9 +249,9 @@ class Keeper:
         """What was borrowed from an absent gateway can be passed on without it."""
         live = (each for each in self.peers.values() if each.is_current)
         ours = self.ledger.allotted | self.ledger.claimed
-        rest = ~(ours | union(each.claimed | (each.allotted or 0) for each in live))
+        rest = ~(ours | union(each.claimed | each.allotted for each in live))
         for name, each in self.peers.items():
-            if not each.is_current and each.allotted is not None:
+            if not each.is_current and each.top is not None:
                 self.peers[name] = replace(
                     each,
                     claimed=each.claimed & rest,

@@ -3,8 +3,7 @@
 A ledger is valid for one run of charon, so the file is beside the admin socket, in /run, where no disk can
 fail it. That is also the only such directory that a daemon upgraded in place can write to.
 
-Version 0.5.0 uses a file in the state directory. A symbolic link there gives it the current ledgers after a
-rollback, and its first write replaces the link.
+Version 0.5.0 stored the ledgers in the state directory. That file counts until a newer one supersedes it.
 """
 
 from __future__ import annotations
@@ -43,7 +42,7 @@ class _Saved(msgspec.Struct):
     """The result of `charon_run`."""
     pools: dict[str, _SavedPool]
     supersedes: str = ""
-    """Identifies an outdated file in the state directory, which stays there if the disk is read-only."""
+    """Identifies an outdated file in the state directory."""
 
 
 def runtime_file(admin_socket: Path) -> Path:
@@ -52,20 +51,20 @@ def runtime_file(admin_socket: Path) -> Path:
 
 class LedgerFile:
     def __init__(self, state_directory: Path, admin_socket: Path) -> None:
-        self._file, self._link = runtime_file(admin_socket), state_directory / FILE_NAME
+        self._file, self._former = runtime_file(admin_socket), state_directory / FILE_NAME
         self._found = ""
         """Identifies the file that the state directory had when this daemon started."""
         with suppress(OSError):
-            status = self._link.stat()
+            status = self._former.stat()
             self._found = f"{status.st_ino}:{status.st_mtime_ns}"
         self._saved: _Saved | None = None
-        self._is_linked = self._is_failing = False
+        self._is_failing = False
         self._lock = trio.Lock()
 
     def read(self, charon: str) -> dict[str, Ledger]:
         """The ledgers by pool; none if the files are missing, invalid or about another run of charon."""
         ledgers: dict[str, Ledger] = {}
-        for file in (self._file, self._link):
+        for file in (self._file, self._former):
             try:
                 data = file_bytes(file, RECORDS_BYTES_MAX)
                 ledgers = decode_ledgers(data, charon) or ledgers
@@ -105,17 +104,6 @@ class LedgerFile:
             with suppress(OSError):
                 self._file.unlink()
 
-    async def link(self) -> None:
-        """Create the link, but not before the first `write`. Waits for the disk, and raises OSError."""
-        if not self._is_linked and (self._saved is not None or self._is_failing):
-            await trio.to_thread.run_sync(self._create_link, abandon_on_cancel=True)
-            self._is_linked = True
-
-    def _create_link(self) -> None:
-        if not self._link.is_symlink() or self._link.readlink() != self._file:
-            self._link.unlink(missing_ok=True)
-            self._link.symlink_to(self._file)
-
 
 def decode_ledgers(data: bytes, charon: str) -> dict[str, Ledger]:
     """Raises ValueError."""
@@ -138,7 +126,7 @@ def _ledger(saved: _SavedPool) -> Ledger:
     if int(first) + size > 1 << first.max_prefixlen or not all(0 <= each <= size for each in ends):
         raise ValueError(f"a lease is outside the pool {ledger.range}")
     ledger.given = ledger.claimed
-    # Gateways leave an earlier release the reserve at its first unused address.
+    # Before 0.8.0, a ledger had no `allotted`, and the other gateways left it this reserve.
     reserve = between(saved.top, saved.top + reserve_of(size))
     ledger.allotted = below(size) & (reserve if saved.allotted is None else unpack(saved.allotted))
     return ledger

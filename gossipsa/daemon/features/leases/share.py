@@ -25,11 +25,11 @@ class Share:
     served: Bits = 0
     """The addresses of its clients."""
     blocked: Bits = 0
-    """Those of its copies. An earlier release adds those that it is about to claim."""
+    """Those of its copies."""
     claimed: Bits = 0
     """What its charon has leased, or may lease again."""
-    allotted: Bits | None = None
-    """The further addresses that the others have left to it; None if its release asks for no consent."""
+    allotted: Bits = 0
+    """The further addresses that the others have left to it."""
     intent: Bits = 0
     """The addresses that it asks the others to leave to it."""
     fixed: Bits = 0
@@ -45,10 +45,6 @@ class Share:
     """False if its charon is down, or if the gateway is absent. Its addresses can then be borrowed."""
     is_late: bool = False
     """It has not answered the last question. The asker sets this."""
-
-    @property
-    def is_earlier_release(self) -> bool:
-        return self.top is not None and self.allotted is None
 
     def next_addresses(self, count: int) -> Bits:
         """The first unused addresses of its charon."""

@@ -146,14 +146,13 @@ class LeasesTask(Task):
         has_warned = False
         while True:
             self._round_ended = trio.Event()
-            for store in (self._host.file.link, self._host.gate.store):
-                try:
-                    await store()
-                except OSError as error:
-                    if not has_warned:
-                        directory = self._daemon.configuration().state_directory
-                        logger.warning("%s: cannot be written: %s", directory, error.strerror)
-                    has_warned = True
+            try:
+                await self._host.gate.store()
+            except OSError as error:
+                if not has_warned:
+                    directory = self._daemon.configuration().state_directory
+                    logger.warning("%s: cannot be written: %s", directory, error.strerror)
+                has_warned = True
             await self._round_ended.wait()
 
     async def _watch(self) -> None:

@@ -28,8 +28,6 @@ class Gateway:
         side: its side of a partition.
     """
 
-    make_keeper, make_ledger, decode = Keeper, Ledger, staticmethod(decode_share)
-
     def __init__(self, mesh, name, *, holds):
         self.mesh, self.name, self.holds = mesh, name, holds
         self.late = self.side = 0
@@ -42,12 +40,12 @@ class Gateway:
         self.start()
 
     def start(self):
-        ledger = self.make_ledger(self.mesh.range, **self.saved)
+        ledger = Ledger(self.mesh.range, **self.saved)
         ledger.given = ledger.claimed
         for offset, user in self.clients.values():
             if self.pool.online.get(offset) == user:
                 ledger.note_lease(offset, user)
-        self.keeper = self.make_keeper("pool", ledger, self)
+        self.keeper = Keeper("pool", ledger, self)
         self.scope, self.wake = trio.CancelScope(), trio.Event()
         self.mesh.nursery.start_soon(self._run, self.keeper, self.scope)
 
@@ -218,7 +216,7 @@ class Gateway:
         await trio.sleep(chance.uniform(0, self.mesh.delay_s))
         if len(answers) < len(asked):
             await trio.sleep_until(began_s + _PATIENCE_S)
-        return {name: self.decode(each, pool) for name, each in answers.items()}
+        return {name: decode_share(each, pool) for name, each in answers.items()}
 
     async def count(self, _):
         online = len(self.pool.online)
@@ -259,16 +257,13 @@ class Mesh:
 
     take_s = 0.05
 
-    def __init__(
-        self, nursery, size, *, names="ab", holders=1, kinds=None, seed=0, delay_s=0.002, is_listed=True
-    ):
+    def __init__(self, nursery, size, *, names="ab", holders=1, seed=0, delay_s=0.002, is_listed=True):
         self.nursery, self.range, self.delay_s = nursery, Range(ip_address("fd00::1"), size), delay_s
         self.random, self.numbers, self.is_listed = random.Random(seed), count(1000), is_listed
         self.twice, self.refused, self.waits_s = 0, 0, []
         self.has_one_address, self.changed_s = holders == 1, 0
         self.gateways = {
-            name: (kinds or {}).get(name, Gateway)(self, name, holds=number < holders)
-            for number, name in enumerate(names)
+            name: Gateway(self, name, holds=number < holders) for number, name in enumerate(names)
         }
 
     @property

@@ -13,7 +13,6 @@ from gossipsa.daemon.features.leases.exchange import decode_share
 from gossipsa.daemon.features.leases.ledger import Range
 from gossipsa.errors import IkeDaemonError
 from tests.daemon.features.leases import stories
-from tests.daemon.features.leases.earlier_keeper import earlier_gateway
 from tests.daemon.features.leases.mesh_model import play, running
 
 pytestmark = pytest.mark.virtual_time
@@ -193,31 +192,6 @@ async def test_an_ordinary_day_leaves_the_holders_charon_alone(size, a_second, a
         holder, standby = (each.pool for each in mesh.gateways.values())
         assert (holder.operations, max(mesh.waits_s)) == (500, 0)
         assert standby.operations <= 500 + 3 * reserve_of(size)
-
-
-@pytest.mark.parametrize("size", [65_534, HUGE])
-@pytest.mark.parametrize("shape", [{}, FOUR])
-async def test_a_large_pool_starts_as_fast_as_with_the_earlier_release(size, shape, autojump_clock):
-    taken = []
-    for kinds in ({}, dict.fromkeys("abcd", earlier_gateway())):
-        async with running(size, kinds=kinds, settled_s=3, **shape) as mesh:
-            assert not any(each.opens_s for each in mesh.gateways.values())
-            taken.append(sum(each.pool.operations for each in mesh.gateways.values()))
-    assert taken[0] <= taken[1]
-
-
-@pytest.mark.parametrize("earlier", ["a", "b"])
-@pytest.mark.parametrize(
-    ("size", "names", "holders"), [(100, "ab", 1), (HUGE, "ab", 1), (254, "abc", 3), (8190, "abc", 3)]
-)
-def test_a_mesh_with_the_earlier_release_shares_its_pool(size, names, holders, earlier):
-    async def story(mesh):
-        await mesh.rush(min(600, size // (2 * holders)), 10)
-        for fault in ("log-out", "move", "power-cut", "move", "none"):
-            await stories.one_fault(mesh, fault)
-
-    mesh = play(story, size, names=names, holders=holders, kinds={earlier: earlier_gateway()})
-    assert (mesh.twice, mesh.refused) == (0, 0)
 
 
 @given(

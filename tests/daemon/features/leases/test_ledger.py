@@ -87,9 +87,15 @@ async def test_file_of_an_earlier_release_counts_until_it_is_superseded(tmp_path
     (tmp_path / "admin.leases").rename(tmp_path / "leases")
     await earlier.write("run", {"before the rollback": Ledger(POOL)})
     file = file_in(tmp_path)
-    await file.link()
     assert file.read("run") == theirs
     await file.write("run", ours)
     assert file_in(tmp_path).read("run") == ours
-    await file.link()
-    assert (tmp_path / "leases").readlink() == tmp_path / "admin.leases"
+
+
+async def test_a_failed_write_is_repeated_without_a_change(tmp_path, caplog):
+    file, ledgers = LedgerFile(tmp_path, tmp_path / "run/admin.sock"), {"p": Ledger(POOL)}
+    for _ in range(2):
+        await file.write("run", ledgers)
+    (tmp_path / "run").mkdir()
+    await file.write("run", ledgers)
+    assert (file.read("run"), len(caplog.records)) == (ledgers, 1)

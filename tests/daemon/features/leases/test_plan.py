@@ -166,7 +166,6 @@ ALL_HELD = {"top": 100, "held": below(100)}
             {"peers": {"z": peer(**{field: 1})}}
             for field in ("served", "blocked", "claimed", "fixed", "allotted")
         ),
-        {"peers": {"z": Share(top=0)}},
         {"peers": {"z": absent(allotted=1)}},
         {"peers": {"z": absent(claimed=1)}},
     ],

@@ -52,7 +52,6 @@ async def test_start_of_gossipsa_alone_delays_no_client(new, nursery, is_restart
     await trio.sleep(4)
     assert "drop" not in "".join(new.rules)
     assert (new.directory / FILE_NAME).exists()
-    assert (new.directory / "leases").is_symlink()
 
 
 async def test_gate_closes_when_a_joining_gateway_restarts_charon(new, nursery, autojump_clock):
@@ -295,11 +294,11 @@ async def test_unexpected_failure_is_reported_and_does_not_delay_a_new_charon(
 async def test_unwritable_state_directory_is_logged_once_and_stops_no_round(
     gateway, nursery, caplog, autojump_clock
 ):
-    (gateway.directory / "leases").mkdir()
+    (gateway.directory / FILE_NAME).mkdir()
     await gateway.task.start(nursery)
     await trio.sleep(3)
     assert caplog.text.count("cannot be written") == 1
-    assert (gateway.directory / FILE_NAME).exists()
+    assert gateway.status().size == POOL.size
 
 
 async def test_full_pool_or_another_family_is_no_alternative(gateway, autojump_clock):
