@@ -18,7 +18,6 @@ from gossipsa.plain_text import plain
 from gossipsa.status import ClientStatus
 
 _OWNER = "owner"
-_CLOSED = "closed"
 """The value of `ClientStatus.nat` for a client whose NAT may block a redirect."""
 
 
@@ -120,8 +119,6 @@ def _name(client: ClientStatus) -> str:
 
 
 def _movable(client: ClientStatus) -> str:
-    if client.movable and client.nat == _CLOSED:
-        return "only if its NAT allows it"
     if client.redirect_unproven:
         return "only if it follows a redirect"
     if client.unprotected_because:
@@ -135,6 +132,6 @@ def _is_wanted(client: dict[str, Any], options: argparse.Namespace) -> bool:
     is_refused = client.get("movable") is False and (
         client.get("refusals") or client.get("unprotected_because")
     )
-    if options.cannot_be_moved and not is_refused and client.get("nat") != _CLOSED:
+    if options.cannot_be_moved and not is_refused:
         return False
     return not options.text or is_like(client, options.text)

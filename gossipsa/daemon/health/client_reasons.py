@@ -143,11 +143,9 @@ def unserved_reasons(status: GatewayStatus, reports: Iterable[Unserved]) -> Iter
 
 def _obstacles(status: GatewayStatus) -> Counter[str]:
     counts = Counter(dict(sorted(status.immovable.items())))
-    # `immovable` is a few seconds old, and an older release does not count these clients in it.
+    # `immovable` is a few seconds old.
     if IneligibleReason.BEHIND_NAT not in counts:
         counts[IneligibleReason.BEHIND_NAT.value] = sum(
-            client.nat == "closed" and client.movable is not False for client in status.clients
-        ) + sum(
             client.unprotected_because.startswith(IneligibleReason.BEHIND_NAT) for client in status.clients
         )
     return +counts

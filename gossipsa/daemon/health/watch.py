@@ -132,7 +132,7 @@ class HealthWatch:
         return not self._has_ike_daemon or DrainReason.IKE_DAEMON_MISSING in self._inspection.drain_reasons
 
     async def _publish_faults(self) -> None:
-        told = none = FaultsFound()
+        told = FaultsFound()
         had_unserved = False
         while True:
             with trio.move_on_after(_INTERVAL_S):
@@ -145,7 +145,7 @@ class HealthWatch:
                 has_unserved=(has_unserved and had_unserved) or bool(self._unrepaired()),
             )
             faults = self._add_faults(faults)
-            if faults != none or told != none:
+            if faults != told:
                 await self._tell(faults)
             told, had_unserved = faults, has_unserved
 
