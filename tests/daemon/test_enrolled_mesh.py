@@ -6,7 +6,6 @@ import os
 import time
 from functools import partial
 
-import pytest
 import trio
 
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
@@ -18,8 +17,6 @@ from gossipsa.wire.enrolment_key import enrol, make_enrolment_key
 from gossipsa.wire.identity import make_request
 from tests.authorities import AUTHORITY, DAY_S, TRUST
 from tests.daemon.test_three_gateways import _power_up, until
-from tests.releases.earlier_release import BEFORE, NoHistoryError
-from tests.releases.gateway_process import ROOT, Gateway
 
 
 def mesh(directory, count):
@@ -89,35 +86,3 @@ async def test_expired_key_keeps_its_gateways_and_admits_no_more(tmp_path, monke
         await until(partial(sees, seed, member, newcomer))
         assert thief.files.name not in await member.members()
         nursery.cancel_scope.cancel()
-
-
-@pytest.mark.alone
-async def test_older_release_sees_an_enrolled_gateway_once_it_is_renewed(tmp_path):
-    try:
-        source = BEFORE.source()
-    except NoHistoryError as error:
-        pytest.skip(str(error))
-    old, current, enrolled = gateways = [Gateway(each) for each in mesh(tmp_path, 3)]
-    install(old.files)
-    install(current.files)
-    install(enrolled.files, enrolment_key())
-
-    async def has_refused():
-        return "not genuine" in old.files.events.read_text()
-
-    async def has_joined():
-        members = (await current.ask({"op": "status"}))["members"]
-        return [each["state"] for each in members] == ["alive", "alive"]
-
-    try:
-        for gateway, release in ((old, source), (current, ROOT), (enrolled, ROOT)):
-            await gateway.start(release)
-        await until(has_refused)
-        await until(has_joined)
-        await old.until_it_sees(1)
-        await current.ask({"op": "renew", "identities": install(enrolled.files)})
-        await old.until_it_sees(2)
-        await enrolled.until_it_sees(2)
-    finally:
-        for gateway in gateways:
-            gateway.kill()

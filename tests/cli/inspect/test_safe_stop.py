@@ -1,6 +1,5 @@
 """`gossipsa status --safe-to-stop` answers from fresh checks, and fails unless the answer is yes."""
 
-import json
 from pathlib import Path
 
 import msgspec
@@ -62,16 +61,11 @@ def test_fault_that_the_checks_find_fails_the_command(run, as_json, capsys):
     assert bool(capsys.readouterr().out) == as_json
 
 
-def test_target_that_is_too_old_to_answer_is_not_checked(run, capsys):
-    run(SAFE, replace(SAFE, moved={"b": 1, "d": 1}), as_json=True)
-    assert [each[0] for each in json.loads(capsys.readouterr().out)["not_checked"]] == ["d"]
-
-
 def test_target_that_does_not_answer_makes_the_stop_unsafe(run):
     with pytest.raises(GossipsaError, match="NOT SAFE: c: it did not report"):
         run(SAFE, replace(SAFE, moved={"c": 1}))
 
 
-def test_older_daemon_gives_no_yes(run):
+def test_missing_prediction_gives_no_yes(run):
     with pytest.raises(GossipsaError, match="not checked"):
         run(None)

@@ -7,6 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from gossipsa.cli.inspect.doctor import render
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.daemon.doctor.comparison import compare
 from gossipsa.daemon.doctor.mesh_diagnosis import Diagnosis, MeshReports, diagnose_mesh
 from gossipsa.examination import OF_GATEWAY, Check, ConnectionDigest, Examination, not_checked, problem
@@ -54,7 +55,7 @@ def test_check_that_another_gateway_skipped_is_fine_only_here() -> None:
     assert "clock on b: adjtimex was refused" in render(diagnosis)
 
 
-def test_older_release_cannot_say_what_it_checked() -> None:
+def test_checks_that_a_gateway_does_not_list_count_as_not_run() -> None:
     answer = {"findings": [], "digest": {"unix_s": DIGEST.unix_s}}
     diagnosis = diagnosed(msgspec.convert(answer, Examination))
     assert not {*diagnosis.healthy} & {*OF_GATEWAY}
@@ -83,6 +84,8 @@ def test_unprotected_clients_are_a_problem_on_any_gateway() -> None:
         replicas=("b",),
         acknowledged=1,
         nat="closed",
+        movable=False,
+        unprotected_because=IneligibleReason.BEHIND_NAT.because("its NAT may drop the redirect"),
     )
     assert problems(diagnosed(status=replace(STATUS, clients=(client,)))) == [("", "clients")]
     assert problems(diagnosed(their_status=replace(STATUS, address_clashes=("10.9.0.1",)))) == [

@@ -218,7 +218,7 @@ async def test_missing_connection_is_a_fault_once_all_gateways_are_compared(pair
     digest = replace(
         b.examination().digest, connections={"site": ConnectionDigest(children={"net": "TUNNEL"})}
     )
-    for gateways, faulty in ((("b", "old"), set()), (("b",), {"a"})):
+    for gateways, faulty in ((("b", "observer"), set()), (("b",), {"a"})):
         a.serves_clients = gateways.__contains__
         await a.watch.note("doctor", {"b": Examination(findings=(), digest=digest)})
         assert a.faulty() == faulty

@@ -148,14 +148,13 @@ def test_summary_counts_as_protected_only_what_was_confirmed() -> None:
 def test_what_was_not_checked_is_not_healthy() -> None:
     skipped = as_warnings([not_checked(Check.KERNEL, reason="no permission", required=True)])
     assert assess(replace(WELL, findings=tuple(skipped))).state == "degraded"
-    oldest = {
+    bare = {
         key: value
         for key, value in msgspec.to_builtins(WELL).items()
         if key in ("name", "boot", "identity", "members", "clients", "copies", "counts")
     }
-    health = assess(msgspec.convert(oldest, GatewayStatus))
+    health = assess(msgspec.convert(bare, GatewayStatus))
     assert (health.state, health.protected) == ("degraded", 0)
-    assert assess(WELL, others=[replace(WELL, name="b", version="0.1.0")]).state == "degraded"
 
 
 def test_finding_of_many_gateways_is_one_reason_whatever_their_order() -> None:

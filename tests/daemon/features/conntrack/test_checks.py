@@ -50,7 +50,7 @@ def test_nat_to_an_address_that_does_not_move_is_named(rule: str, is_lost: bool)
 def test_a_stateful_filter_is_named_if_a_gateway_does_not_replicate(rule: str) -> None:
     assert _causes(rule) == []
     (cause,) = _causes(rule, _digest(replicates_connections=False))
-    assert "not replicated by b, c" in cause
+    assert "not replicated by b:" in cause
 
 
 def test_a_stateless_filter_needs_no_replication() -> None:

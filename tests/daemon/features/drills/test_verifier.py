@@ -10,6 +10,7 @@ import trio.testing
 from msgspec.structs import replace
 
 from gossipsa.core.drain import DrainReason
+from gossipsa.daemon.features.drills.exchange import SILENT
 from gossipsa.daemon.features.drills.schedule import SETTLE_S
 from gossipsa.daemon.features.drills.settings import VerifySettings
 from gossipsa.daemon.features.drills.verifier import Verifier
@@ -202,7 +203,10 @@ async def test_replies_end_an_alarm_that_no_drill_can_end(owner, is_alone, has_r
 
 
 async def test_gateway_that_does_not_answer_fails_the_verification_of_the_mesh(owner, autojump_clock):
-    owner.mesh.live_peers = lambda: ["b", "c"]
+    async def ask(name, request, **_):
+        return await owner._answer(name, request) if name == "a" else SILENT
+
+    owner._exchange = SimpleNamespace(ask=ask)
     owner.mesh.serves_clients = "b".__eq__
     verification = await owner.verify([], None)
     assert not verification.works
