@@ -128,9 +128,9 @@ class MemberStatus(msgspec.Struct, frozen=True, kw_only=True):
     address: str = ""
     """The address and port of its mesh port."""
     level: int = 0
-    """The mesh protocol level that it supports. A lower level means an older version.
-
-    See `wire.levels`."""
+    """The mesh protocol level, which is 2."""
+    is_older: bool = False
+    """True if it lacks procedures of this gateway's version."""
     authority: str = ""
     """The public key of the authority that signed its identity, in hexadecimal; empty if unknown."""
     serial: str = ""

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import hashlib
 
+import msgspec
+
 from gossipsa.wire.authority import first_trust_list, issue
 from gossipsa.wire.gateway_keys import GatewayKeys
 from gossipsa.wire.identity import SERIAL_BYTES, MeshIdentity, make_request
 from gossipsa.wire.signing import SigningKey
-from gossipsa.wire.trust import TrustList
+from gossipsa.wire.trust import TrustList, sign_trust_list
 
 MESH = "testmesh"
 NOW_S = 1_800_000_000
@@ -50,3 +52,9 @@ def identity_of(
         not_before_s=not_before_s,
         not_after_s=not_after_s,
     )
+
+
+def old_trust_list(mesh: str, authority: SigningKey) -> TrustList:
+    """A first trust list as version 0.8.0 made it by default. It allows the retired handshake."""
+    allowing = msgspec.structs.replace(first_trust_list(mesh, authority), revoked_serials=())
+    return sign_trust_list(allowing, authority)

@@ -17,15 +17,14 @@ from msgspec import inspect
 from gossipsa.core.mesh.mesh_message import GatewayMetadata, MeshMessage
 from gossipsa.core.swim.messages import Message
 from gossipsa.identifiers import IpAddress, Secret
+from gossipsa.wire.handshake import Greeting
 from gossipsa.wire.identity import IdentityRequest, MeshIdentity
 from gossipsa.wire.introduction import Introduction
-from gossipsa.wire.levels import kinds_in
-from gossipsa.wire.noise_handshake import SentGreeting
 from gossipsa.wire.trust import TrustList
 
 PAGE = Path(__file__).parents[1] / "docs" / "internals" / "protocol-messages.md"
 _ADDRESS: Any = IpAddress
-_IN_THE_CLEAR = (Introduction, MeshIdentity, IdentityRequest, TrustList, SentGreeting)
+_IN_THE_CLEAR = (Introduction, MeshIdentity, IdentityRequest, TrustList, Greeting)
 _HEAD = """# Messages between gateways
 
 This page lists every message of the [mesh protocol](protocol.md) with its number and fields. It is generated
@@ -34,7 +33,6 @@ from the message structs by `python -m tests.protocol_tables`; edit their docstr
 - Every structure is a MessagePack array of its fields, in the order shown. A message has its number as an
   additional first element.
 - A value after `=` is the default, which applies if the array ends before that field.
-- Fields and messages marked "level 2" are never sent to a gateway of protocol level 1.
 - Messages with a number of 80 or more are [optional](protocol.md#18-optional-messages): a receiver may ignore
   them. The specification says when to send and how to handle all others.
 - A field named `boot` is an instance ID. The [architecture](architecture.md#terms) explains the other terms.
@@ -64,7 +62,7 @@ def page() -> str:
             lines += _describe(kind)
     lines.append("## Enumerations\n")
     for enum in sorted(enums, key=lambda kind: kind.__name__):
-        members = ", ".join(f"{member.value} {member.name}{_since(member)}" for member in enum)
+        members = ", ".join(f"{member.value} {member.name}" for member in enum)
         lines.append(f"- {enum.__name__}: {members}")
     return "\n".join(lines) + "\n"
 
@@ -73,29 +71,41 @@ def _number(kind: Any) -> int:
     return int(kind.__struct_config__.tag)
 
 
-def _since(thing: Any) -> str:
-    """The protocol level that introduced a message or an enum member."""
-    level = getattr(thing, "new_at", 1) if isinstance(thing, Enum) else thing.__dict__.get("NEW_AT", 1)
-    return f" (level {level})" if level > 1 else ""
+def kinds_in(wanted: Any) -> frozenset[type[msgspec.Struct] | type[Enum]]:
+    """Return all struct and enum types that a value of this type can contain, including the type itself."""
+    found: set[type[msgspec.Struct] | type[Enum]] = set()
+    waiting: list[Any] = [inspect.type_info(wanted)]
+    while waiting:
+        info = waiting.pop()
+        if isinstance(info, tuple):
+            waiting += info
+        elif isinstance(info, (inspect.StructType, inspect.EnumType)):
+            if info.cls in found:
+                continue
+            found.add(info.cls)
+            if isinstance(info, inspect.StructType):
+                waiting += [field.type for field in info.fields]
+        elif isinstance(info, inspect.Type):
+            waiting += [getattr(info, name) for name in info.__struct_fields__]
+    return frozenset(found)
 
 
 def _describe(kind: type[msgspec.Struct]) -> Iterator[str]:
     tag = kind.__struct_config__.tag
     number = "" if tag is None else f"{tag} "
-    yield f"### {number}{kind.__name__}{_since(kind)}\n"
+    yield f"### {number}{kind.__name__}\n"
     summary = (source.getdoc(kind) or "").partition("\n\n")[0].replace("\n", " ")
     yield summary + "\n"
     fields = inspect.type_info(kind).fields
     if not fields:
         yield "No fields.\n"
         return
-    remarks, known = _remarks(kind), kind.__dict__.get("FIELDS_AT", {}).get(1, len(fields))
+    remarks = _remarks(kind)
     yield "| Field | Type | Description |"
     yield "|---|---|---|"
-    for index, field in enumerate(fields):
-        level = "Level 2. " if index >= known else ""
+    for field in fields:
         form = _form(field.type) + ("" if field.required else f" = {_written(field.default)}")
-        yield f"| `{field.name}` | {form} | {level}{remarks.get(field.name, '')} |"
+        yield f"| `{field.name}` | {form} | {remarks.get(field.name, '')} |"
     yield ""
 
 

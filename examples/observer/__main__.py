@@ -39,9 +39,6 @@ and run it where the gateways reach it, over UDP and TCP:
 
 Ctrl-C or SIGTERM makes it leave the mesh. If it serves clients, it just exits, so that they fail over.
 
-It speaks protocol level 2 only. It lists gateways of version 0.1.0 (level 1) without a level, but cannot talk
-to them, and they see it as flapping. Upgrade all gateways first.
-
 Exit status: 0 after leaving, 1 if its mesh identity is revoked or used by another host, 2 for invalid input.
 """
 

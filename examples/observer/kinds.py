@@ -40,6 +40,8 @@ class Message(IntEnum):
     PASS_IDENTITIES = 42
     TELL_VERDICTS = 60
     ACKNOWLEDGE_VERDICTS = 61
+    CLAIM_GROUP = 102
+    ANSWER_GROUP_CLAIM = 103
 
 
 class Part(IntEnum):

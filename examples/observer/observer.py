@@ -118,9 +118,6 @@ class Observer:
         if self._acquaintances[to] is not None and to != self.name:
             self._sessions.say(to, payload, kind=FRAME, now_s=now_s)
 
-    def level(self, name: str, now_s: float) -> int | None:
-        return self._sessions.level(name, now_s)
-
     def may_send_long_frames(self, head: bytes) -> bool:
         """Whether a frame's header names a session. Only members may send frames longer than a datagram."""
         return head[:2] == bytes((2, FRAME)) and self._sessions.has(head[2:10])

@@ -23,7 +23,6 @@ _HEAD = (
     "STATE",
     "FOR",
     "ROUND TRIP",
-    "LEVEL",
     "SITE",
     "ZONE",
     "ADDRESS",
@@ -73,11 +72,10 @@ class Screen:
             _, capacity, _, is_draining, copies = _METADATA(unpack(words.metadata))
         except Garbage:
             capacity, is_draining, copies = "?", False, "?"
-        level = self._observer.level(words.member, now_s)
         round_trip = "" if member.round_trip_s is None else f"{1000 * member.round_trip_s:.1f} ms"
         return (
             words.member, State.word(member.state), f"{now_s - member.since_s:.0f} s",
-            round_trip if member.is_live else "", str(level or "-") if member.is_live else "",
+            round_trip if member.is_live else "",
             identity.site if identity else "", identity.zone if identity else "",
             str(Endpoint.of(words.address, words.port)), str(capacity), str(copies),
             "draining" if is_draining else "",

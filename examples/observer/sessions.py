@@ -12,7 +12,7 @@ from examples.observer.form import Garbage, blob, fields, number, pack, unpack
 from examples.observer.identity import Acquaintances, Identity, prefixed
 from examples.observer.noise import Handshake, open_sealed, public_key, seal
 
-VERSION, LEVEL = 2, 2
+VERSION, LEVEL, CAPABILITIES = 2, 2, 0
 HELLO, WELCOME, DATAGRAM, FRAME = 1, 2, 3, 4
 HANDSHAKE_BYTES_MAX = 256
 _HEADER_BYTES = 18
@@ -49,7 +49,6 @@ class Session:
 
     peer: str
     boot: bytes
-    level: int
     index: bytes
     their_index: bytes
     keys: tuple[bytes, bytes]
@@ -120,11 +119,6 @@ class Sessions:
         self._waiting: dict[str, deque[tuple[int, bytes]]] = {}
         self._heard_s: dict[str, float] = {}
         self._spoke_s: dict[str, float] = {}
-
-    def level(self, name: str, now_s: float) -> int | None:
-        """The protocol level of a gateway to which we have a session."""
-        session = self._best(name, now_s)
-        return min(LEVEL, session.level) if session else None
 
     def say(self, name: str, payload: bytes, *, kind: int, now_s: float) -> None:
         """Encrypt and send a payload. Without a session, queue it and start a handshake."""
@@ -212,7 +206,7 @@ class Sessions:
     def _own_greeting(self, index: bytes) -> bytes:
         """The handshake's payload. Its number increases with the clock and with each handshake."""
         self._number = max(self._number + 1, int(time.time()) << 20)
-        return pack([index, self._boot, LEVEL, self._number])
+        return pack([index, self._boot, LEVEL, self._number, CAPABILITIES])
 
     def _handshake(self, peer: Identity, *, initiates: bool, ephemeral: bytes) -> Handshake:
         own = self._acquaintances.own
@@ -232,13 +226,13 @@ class Sessions:
         session = next((each for each in theirs if each.hello == packet), None)
         if session is None:
             handshake = self._handshake(peer, initiates=False, ephemeral=self._draw(32))
-            their_index, boot, level, number = _GREETING(unpack(handshake.read(packet[10:])))
+            their_index, boot, _, number = _GREETING(unpack(handshake.read(packet[10:])))
             if any(each.boot == boot and each.number >= number for each in theirs):
                 raise Garbage("a hello that is older than another one")
             index = self._draw(8)
             message = handshake.write(self._own_greeting(index))
             session = Session(
-                peer.name, boot, level, index, their_index, handshake.split(), now_s,
+                peer.name, boot, index, their_index, handshake.split(), now_s,
                 number=number, hello=packet, welcome=bytes((VERSION, WELCOME)) + their_index + message,
             )  # fmt: skip
             self._add(session, now_s)
@@ -253,10 +247,10 @@ class Sessions:
             raise Garbage("a welcome that is too long")
         # Use a copy, so that a forged welcome does not spoil the state for the real one.
         handshake = copy(greeting.handshake)
-        their_index, boot, level, _ = _GREETING(unpack(handshake.read(packet[10:])))
+        their_index, boot, _, _ = _GREETING(unpack(handshake.read(packet[10:])))
         del self._greetings[greeting.peer]
         keys = handshake.split()
-        session = Session(greeting.peer, boot, level, greeting.index, their_index, keys, now_s)
+        session = Session(greeting.peer, boot, greeting.index, their_index, keys, now_s)
         self._add(session, now_s)
         self._heard_s[session.peer] = now_s
         self._supersede(session)

@@ -17,14 +17,13 @@ from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.swim.swim import Swim
 from gossipsa.identifiers import Endpoint, GatewayName
 from gossipsa.wire import introduction
-from gossipsa.wire.handshake import WIRE_VERSION
 from gossipsa.wire.introduction import IntroductionError
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.sessions import Channel, Sessions
 
 _TRUST_WAIT_NS = 500_000_000
 _UNSEALED = tuple(
-    bytes((WIRE_VERSION, kind))
+    bytes((introduction.UNSEALED, kind))
     for kind in (introduction.INTRODUCTION, introduction.ANSWER, introduction.STRANGER, introduction.TRUST)
 )
 

@@ -136,9 +136,7 @@ class Gateway:
         )
         ledger = LaneLedger()
         store = RecordStore(ledger)
-        replicator = self._replicator = Replicator(
-            me=me, settings=settings.replication, ledger=ledger, level_of=self._mesh.level
-        )
+        replicator = self._replicator = Replicator(me=me, settings=settings.replication, ledger=ledger)
         self._left_in_drain: set[ClientId] = set()
         given_keys = GivenKeys(keyring=keyring, entropy=entropy)
         self._replica_set = ReplicaSet(

@@ -8,7 +8,7 @@ field must be added at the end and have a default.
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import Annotated, ClassVar
+from typing import Annotated
 
 import msgspec
 from msgspec import Meta
@@ -69,8 +69,6 @@ class Identity(msgspec.Struct, frozen=True, array_like=True, gc=False):
 class IkeSa(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc=False):
     """One IKE_SA. Keys are not stored: they are derived from nonces and secrets (RFC 7296 section 2.14)."""
 
-    FIELDS_AT: ClassVar[dict[int, int]] = {1: 27}
-
     spis: IkeSpis
     we_initiated: bool
     """True if the gateway was the original initiator; of clients' SAs it is False."""
@@ -123,8 +121,6 @@ class IkeSa(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc=False
 
 class ChildSa(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc=False):
     """One CHILD_SA: a pair of ESP SAs. Keys follow from the SK_d of `ike_spis` (RFC 7296 section 2.17)."""
-
-    FIELDS_AT: ClassVar[dict[int, int]] = {1: 19}
 
     ike_spis: IkeSpis
     """The IKE_SA under which it was negotiated; later rekeys of the IKE_SA do not change its keys."""
@@ -195,8 +191,6 @@ class ClientState(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc
     `ike_sas` runs from the oldest to the current one: a predecessor stays for as long as a CHILD_SA made
     under it lives. The last one is the client's IKE_SA.
     """
-
-    FIELDS_AT: ClassVar[dict[int, int]] = {1: 2}
 
     ike_sas: Annotated[tuple[IkeSa, ...], Meta(min_length=1, max_length=IKE_SAS_MAX)]
     children: Annotated[tuple[ChildSa, ...], Meta(max_length=CHILDREN_MAX)] = ()

@@ -3,11 +3,10 @@
 docs/internals/protocol.md specifies the formats. Start with `sessions` for the transport, or with `keyring`
 for the trust model.
 
-- Encoding: `codec`, `levels` (compatibility with older releases), `text_form`, `relayed`.
+- Encoding: `codec`, `text_form`, `relayed`.
 - Trust: `identity`, `trust`, `authority`, `enrolment`, `enrolment_key`, `keyring`, `calendar`.
 - Keys: `gateway_keys`, `key_pair`, `signing`.
-- First contact and handshakes: `introduction`, `handshake`, `greetings`, `noise`, `noise_handshake`,
-  `old_handshake`.
+- First contact and handshakes: `introduction`, `handshake`, `greetings`, `noise`, `hybrid`, `capabilities`.
 - Sessions: `sessions`, `conversation`, `channel`.
 
 To seal is to encrypt and authenticate; to open is to verify and decrypt. `boot` is the instance ID of one run

@@ -13,9 +13,9 @@ from gossipsa.identifiers import GatewayName
 from gossipsa.wire.identity import SERIAL_BYTES, IdentityRequest, MeshIdentity, sign_identity
 from gossipsa.wire.signing import SIGNATURE_BYTES, SigningKey
 from gossipsa.wire.trust import (
+    OLD_HANDSHAKE_SERIAL,
     RevokedName,
     TrustList,
-    serial_of_level,
     sign_succession,
     sign_trust_list,
 )
@@ -27,7 +27,16 @@ class AuthorityError(CallerError):
 
 def first_trust_list(mesh: str, authority: SigningKey) -> TrustList:
     """Create the trust list of a new mesh. Raises AuthorityError if the mesh name is invalid."""
-    unsigned = (mesh, 1, (authority.public,), (), (), (), authority.public, bytes(SIGNATURE_BYTES))
+    unsigned = (
+        mesh,
+        1,
+        (authority.public,),
+        (),
+        (OLD_HANDSHAKE_SERIAL,),
+        (),
+        authority.public,
+        bytes(SIGNATURE_BYTES),
+    )
     try:
         trust = msgspec.convert(unsigned, TrustList)
     except msgspec.ValidationError as error:
@@ -109,11 +118,6 @@ def revoke(
         revoked_serials=tuple(dict.fromkeys((*trust.revoked_serials, *serials))),
         revoked_names=tuple(RevokedName(name=name, until_s=until_s) for name, until_s in revoked.items()),
     )
-
-
-def end_level(trust: TrustList, authority: SigningKey, level: int) -> TrustList:
-    """Return the next trust list, which disables this protocol level in the mesh. Raises as `revoke` does."""
-    return revoke(trust, authority, serials=(serial_of_level(level),), now_s=0)
 
 
 def add_successor(trust: TrustList, authority: SigningKey, successor: bytes) -> TrustList:

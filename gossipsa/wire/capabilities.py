@@ -1,6 +1,15 @@
-"""The optional procedures that a gateway announces in its handshake.
+"""The procedures that a gateway announces in its handshake, and how a release extends the protocol.
 
-Versions up to 0.4.0 announce none. A receiver ignores the bits that it does not know.
+A release runs beside the previous one, which skips what it does not know:
+
+- To add a field, append it to its `Value`, with a default that means the earlier behaviour. The previous
+  release drops the field, also from a record that it passes on.
+- To add a message, give it an unused tag. The previous release skips it and never answers.
+- An unknown enum member makes a whole message invalid, so it needs a new field or message.
+- If a sender has to know whether the receiver takes part, add a bit here, and test `Session.capabilities`.
+  The next release deletes that test, but goes on announcing the bit.
+
+Only HYBRID is tested now, since the previous release has all the others.
 """
 
 from __future__ import annotations
@@ -9,7 +18,7 @@ from enum import IntFlag
 
 
 class Capability(IntFlag):
-    """One bit of `SentGreeting.capabilities`. A bit is never reused."""
+    """One bit of `Greeting.capabilities`. A bit is never reused."""
 
     GROUP_CLAIMS = 1
     """Answers `ClaimGroup`."""

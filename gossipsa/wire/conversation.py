@@ -1,32 +1,22 @@
-"""The session state for one peer gateway: its sessions, pending handshakes and queued messages."""
+"""The session state for one peer gateway: its sessions, pending handshake and queued messages."""
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
 
 import msgspec
 
 from gossipsa.identifiers import BootId
 from gossipsa.ipsec.replay_window import ReplayVerdict, ReplayWindow
 from gossipsa.wire.channel import Channel, SealError
-from gossipsa.wire.handshake import SESSION_INDEX_BYTES, Agreement, Cipher, PendingHello
+from gossipsa.wire.handshake import SESSION_INDEX_BYTES, VERSION, Agreement, Cipher, HeardHello, PendingHello
+from gossipsa.wire.hybrid import HybridHello
 from gossipsa.wire.keyring import Peer
-from gossipsa.wire.levels import LEVEL, OLDEST_LEVEL
-from gossipsa.wire.noise_handshake import HeardNoiseHello
 
 HEADER_BYTES = 2 + SESSION_INDEX_BYTES + 8
 SESSION_AGE_MAX_NS = 180_000_000_000
 HELLO_INTERVAL_NS = 100_000_000
 _WINDOW_PACKETS = 1024
-
-Payload = bytes | Callable[[int], bytes]
-"""A message as bytes, or a function that encodes it for a protocol level and may raise NotAtLevelError."""
-
-
-def encoded(payload: Payload, level: int) -> bytes:
-    """Return the payload's bytes for a protocol level. Raises NotAtLevelError."""
-    return payload if isinstance(payload, bytes) else payload(level)
 
 
 class _Sealer:
@@ -42,7 +32,7 @@ class _Sealer:
     def seal(self, payload: bytes) -> bytes:
         self._counter += 1
         header = self._prefix + self._counter.to_bytes(8, "big")
-        return header + self._cipher.seal(self._counter, header, payload)
+        return header + self._cipher.seal(self._counter, payload)
 
 
 class _Opener:
@@ -56,12 +46,11 @@ class _Opener:
 
     def open(self, data: bytes) -> bytes:
         """Check a packet against the replay window and decrypt it. Raises SealError."""
-        header = data[:HEADER_BYTES]
-        counter = int.from_bytes(header[-8:], "big")
+        counter = int.from_bytes(data[HEADER_BYTES - 8 : HEADER_BYTES], "big")
         is_next = counter == self._window.top_sequence + 1
         if not is_next and (verdict := self._window.check(counter)) is not ReplayVerdict.FRESH:
             raise SealError("replayed" if verdict is ReplayVerdict.DUPLICATE else "too old")
-        payload = self._cipher.open(counter, header, data[HEADER_BYTES:])
+        payload = self._cipher.open(counter, data[HEADER_BYTES:])
         self._window = self._window.follow() if is_next else self._window.accept(counter)
         return payload
 
@@ -70,19 +59,15 @@ class Session:
     """The keys, counters and replay windows that we share with one instance of a peer.
 
     Args:
-        version: the version of the handshake that created the session.
         hello, welcome: the peer's hello and our response, if the peer initiated the session.
     """
 
     def __init__(
-        self, agreement: Agreement, *, version: int, own_index: bytes, now_ns: int,
-        hello: bytes = b"", welcome: bytes = b"",
-    ) -> None:  # fmt: skip
+        self, agreement: Agreement, *, own_index: bytes, now_ns: int, hello: bytes = b"", welcome: bytes = b""
+    ) -> None:
         peer = agreement.peer
-        self.version = version
         self.own_index = own_index
         self.boot: BootId = peer.boot
-        self.level = min(peer.level, LEVEL)
         self.capabilities = peer.capabilities
         self.number = peer.number if hello else 0
         """The handshake number of the peer's hello; 0 if we initiated."""
@@ -91,7 +76,7 @@ class Session:
         self.key_share = b""
         """The peer's key share, if the peer initiated a hybrid session."""
         self._sealers = {
-            channel: _Sealer(cipher, bytes((version, channel)) + peer.session_index)
+            channel: _Sealer(cipher, bytes((VERSION, channel)) + peer.session_index)
             for channel, cipher in agreement.ours.items()
         }
         self._openers = {channel: _Opener(cipher) for channel, cipher in agreement.theirs.items()}
@@ -118,8 +103,7 @@ class Waiting(msgspec.Struct, frozen=True):
     """A message that is queued until a session exists."""
 
     channel: Channel
-    payload: Payload
-    size_bytes: int
+    payload: bytes
 
 
 class Conversation:
@@ -129,17 +113,15 @@ class Conversation:
         self.name = peer.name
         self.public_key = peer.identity.exchange_key
         self.sessions: list[Session] = []
-        self.pending: dict[int, PendingHello] = {}
-        """Our unanswered hellos, by handshake version."""
-        self.offers: dict[bytes, HeardNoiseHello] = {}
+        self.pending: PendingHello | HybridHello | None = None
+        """Our unanswered hello."""
+        self.offers: dict[bytes, HeardHello] = {}
         """The peer's authenticated hellos that wait for their key shares."""
         self.early_share = b""
         """The last key share that matched no hello, which it may have overtaken. Not authenticated."""
         self.hello_due_ns = 0
         self.hello_interval_ns = HELLO_INTERVAL_NS
         self.hello_tries = 0
-        self.asks_for_better = False
-        """True if the hello of an older version was answered while that of a newer one is still pending."""
         self.queue: deque[Waiting] = deque()
         self.queue_bytes = 0
         # These times cover all sessions, because the peer may send on a different one than we do.
@@ -147,38 +129,6 @@ class Conversation:
         self.spoke_ns = 0
         self._newest: Session | None = None
         """The cached result of `newest`; None after a change."""
-        self._met_boot: BootId | None = None
-        self._met_level = LEVEL
-        self.capabilities = 0
-        """Those of the instance that was met last. They stay known after its death."""
-
-    @property
-    def level(self) -> int:
-        """The protocol level of the peer's current instance.
-
-        Until a handshake reveals it, this is our own level. Messages wait for that handshake anyway.
-        """
-        return self._met_level
-
-    def meet(self, session: Session) -> None:
-        """Record the session's instance as the peer's current one, and update its protocol level."""
-        if session.superseded:
-            return
-        if session.boot != self._met_boot:
-            self._met_boot, self._met_level, self.capabilities = session.boot, OLDEST_LEVEL, 0
-        for known in self.sessions:
-            self.learn(known)
-
-    def learn(self, session: Session) -> None:
-        """Raise the peer's protocol level to that of a session with its current instance, confirmed
-        or not."""
-        if session.boot == self._met_boot:
-            self._met_level = max(session.level, self._met_level)
-            self.capabilities |= session.capabilities
-
-    def is_old(self, boot: BootId) -> bool:
-        """Return True if an earlier handshake showed that this instance has only the oldest level."""
-        return boot == self._met_boot and self._met_level == OLDEST_LEVEL
 
     def newest(self, now_ns: int) -> Session | None:
         """Return the session to send on, or None. It may be unconfirmed if we initiated it."""
@@ -218,9 +168,7 @@ class Conversation:
             if session.boot == boot:
                 session.superseded = True
         self.sessions_changed()
-        if boot == self._met_boot:
-            self._met_boot, self._met_level = None, LEVEL
 
 
-def _rank(session: Session) -> tuple[bool, int, int]:
-    return (session.confirmed, session.version, session.made_ns)
+def _rank(session: Session) -> tuple[bool, int]:
+    return (session.confirmed, session.made_ns)

@@ -52,7 +52,7 @@ class JoinToken(Value, frozen=True):
     seeds: Annotated[tuple[Endpoint, ...], Meta(max_length=SEEDS_MAX)]
     """The endpoints of other gateways in the mesh."""
     seed_names: Annotated[tuple[SeedText, ...], Meta(max_length=SEEDS_MAX)] = ()
-    """Further seeds, each as `NAME:PORT` with a DNS name. Versions before 0.3.0 ignore them."""
+    """Further seeds, each as `NAME:PORT` with a DNS name."""
 
 
 class Invitation(Value, frozen=True):

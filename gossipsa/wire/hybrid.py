@@ -7,13 +7,12 @@ The tokens `e1` and `ekem1` are those of "KEM-based Hybrid Forward Secrecy for N
     <- e, ee, ekem1, se, payload           welcome
 
 That document's `KKhfs` has `e1` inside the hello. Here it follows in a packet of its own, so that each packet
-fits an MTU of 1,280 bytes, and an older release can answer the same hello. The key share has the header of a
-welcome, which such a release drops without a warning.
+fits an MTU of 1,280 bytes, and a gateway without ML-KEM can answer the same hello. The key share has the
+header of a welcome, and is told apart by its length.
 """
 
 from __future__ import annotations
 
-import hashlib
 from functools import cache
 
 import msgspec
@@ -21,25 +20,28 @@ import msgspec
 from gossipsa.ipsec import crypto
 from gossipsa.wire import noise
 from gossipsa.wire.capabilities import Capability
+from gossipsa.wire.codec import encode
 from gossipsa.wire.handshake import (
     EPHEMERAL_BYTES,
     HANDSHAKE_BYTES_MAX,
     HELLO_HEADER_BYTES,
-    NOISE_VERSION,
-    SESSION_INDEX_BYTES,
+    VERSION,
     WELCOME,
     WELCOME_HEADER_BYTES,
     Agreement,
     Greeting,
     HandshakeError,
+    HeardHello,
+    PendingHello,
+    ciphers_of,
+    read_greeting,
 )
 from gossipsa.wire.key_pair import KeyPair
-from gossipsa.wire.noise_handshake import HeardNoiseHello, NoiseHello, _ciphers, _read, _write
 
 SEED_BYTES = 64
 _PUBLIC_BYTES = 1_184
 _CIPHERTEXT_BYTES = 1_088
-_KIND = bytes((NOISE_VERSION, WELCOME))
+_KIND = bytes((VERSION, WELCOME))
 _SHARE_HEADER_BYTES = HELLO_HEADER_BYTES + 16
 KEY_SHARE_BYTES = _SHARE_HEADER_BYTES + _PUBLIC_BYTES + noise.TAG_BYTES
 """Every welcome is shorter, so the length identifies a key share, and the response amplifies nothing."""
@@ -69,19 +71,14 @@ def share_header(hello: bytes) -> bytes:
     return _KIND + hello[2:_SHARE_HEADER_BYTES]
 
 
-def offering_index(ephemeral: bytes) -> bytes:
-    """The session index that states the offer in a hello of version 1, which has no capabilities."""
-    return hashlib.blake2b(ephemeral, digest_size=SESSION_INDEX_BYTES, person=b"gossipsa hybrid").digest()
-
-
 class HybridHello:
-    """The `PendingHello` for a hello that announces `Capability.HYBRID`.
+    """A `PendingHello` that announces `Capability.HYBRID`.
 
     Args:
         seed: SEED_BYTES fresh random bytes, for the ML-KEM key.
     """
 
-    def __init__(self, hello: NoiseHello, seed: bytes) -> None:
+    def __init__(self, hello: PendingHello, seed: bytes) -> None:
         self.session_index, self.ephemeral, self.data = hello.session_index, hello.ephemeral, hello.data
         self._hello = hello
         self._key = crypto.MLKEM768PrivateKey.from_seed_bytes(seed)
@@ -108,13 +105,13 @@ class HybridHello:
         except noise.NoiseError as error:
             raise HandshakeError(str(error)) from None
         initiator, responder = state.split()
-        return Agreement(_read(payload), _ciphers(initiator), _ciphers(responder))
+        return Agreement(read_greeting(payload), ciphers_of(initiator), ciphers_of(responder))
 
 
 class HeardHybridHello(msgspec.Struct, frozen=True):
-    """The `HeardHello` for a hello and its key share, both authenticated."""
+    """A hello and its key share, both authenticated."""
 
-    hello: HeardNoiseHello
+    hello: HeardHello
     state: noise.SymmetricState
     public: bytes
 
@@ -132,13 +129,13 @@ class HeardHybridHello(msgspec.Struct, frozen=True):
         state = self.state.mix_hash(ephemeral.public).mix_key(ephemeral.private, self.hello.peer_ephemeral)
         state, sealed = state.seal(ciphertext)
         state = state.mix_secret(secret).mix_key(ephemeral.private, self.hello.peer_public)
-        state, payload = state.seal(_write(greeting))
+        state, payload = state.seal(encode(greeting))
         initiator, responder = state.split()
         welcome = _KIND + self.peer.session_index + ephemeral.public + sealed + payload
-        return welcome, Agreement(self.peer, _ciphers(responder), _ciphers(initiator))
+        return welcome, Agreement(self.peer, ciphers_of(responder), ciphers_of(initiator))
 
 
-def open_key_share(data: bytes, hello: HeardNoiseHello) -> HeardHybridHello:
+def open_key_share(data: bytes, hello: HeardHello) -> HeardHybridHello:
     """Authenticate a hello's key share, without any public-key operation. Raises HandshakeError."""
     if not is_key_share(data):
         raise HandshakeError("not a key share")

@@ -127,7 +127,7 @@ class Delegation(Value, frozen=True):
 
 
 class EnrolledIdentity(MeshIdentity, frozen=True):
-    """A mesh identity whose `signature` was made with an enrolment key. Versions before 0.3.0 refuse it.
+    """A mesh identity whose `signature` was made with an enrolment key.
 
     The delegation fixes `mesh`, `serial` and `not_after_s`. The key's holder chooses the other fields, so
     `not_before_s` does not prove when the gateway enrolled.

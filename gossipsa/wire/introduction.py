@@ -15,7 +15,7 @@ us connect only to endpoints that a gateway of the mesh has used.
 
 from __future__ import annotations
 
-from typing import Annotated, ClassVar
+from typing import Annotated
 
 from msgspec import Meta
 
@@ -26,15 +26,14 @@ from gossipsa.wire.handshake import (
     EPHEMERAL_BYTES,
     HANDSHAKE_BYTES_MAX,
     HELLO_HEADER_BYTES,
-    WIRE_VERSION,
     ephemeral_of_hello,
 )
 from gossipsa.wire.identity import IDENTITY_BYTES_MAX, MeshIdentity, Signature
-from gossipsa.wire.levels import LEVEL, OLDEST_LEVEL, encode_at
-from gossipsa.wire.old_handshake import HELLO_BYTES
 from gossipsa.wire.signing import Domain, is_signed
 from gossipsa.wire.trust import VERSION_MAX
 
+UNSEALED = 1
+"""The first byte of every first-contact packet."""
 INTRODUCTION = 5
 ANSWER = 6
 STRANGER = 7
@@ -53,8 +52,6 @@ class IntroductionError(PeerError):
 class Introduction(Value, frozen=True):
     """The mesh identity and endpoint that a gateway presents at first contact. It authenticates no sender."""
 
-    FIELDS_AT: ClassVar[dict[int, int]] = {1: 5}
-
     nonce: Annotated[bytes, Meta(min_length=NONCE_BYTES, max_length=NONCE_BYTES)]
     """Chosen at random by the requester. The answer repeats it."""
     trust_version: Annotated[int, Meta(ge=1, le=VERSION_MAX)]
@@ -65,7 +62,7 @@ class Introduction(Value, frozen=True):
     signature: Signature
     """Made by the sender, over `endpoint_statement`. Verify it before using the endpoint."""
     refusal: Annotated[int, Meta(ge=0, le=127)] = 0
-    """In an answer: why the responder refuses the requester's identity. Omitted if 0, for no refusal."""
+    """In an answer: why the responder refuses the requester's identity. 0 for no refusal."""
 
 
 _DECODER: Decoder[Introduction] = Decoder(Introduction)
@@ -73,8 +70,8 @@ _DECODER: Decoder[Introduction] = Decoder(Introduction)
 
 def encode_introduction(kind: int, introduction: Introduction) -> bytes:
     """Encode a packet, padded to INTRODUCTION_BYTES. `kind` is INTRODUCTION or ANSWER."""
-    body = encode_at(introduction, LEVEL if introduction.refusal else OLDEST_LEVEL)
-    data = bytes((WIRE_VERSION, kind)) + len(body).to_bytes(_LENGTH_BYTES, "big") + body
+    body = encode(introduction)
+    data = bytes((UNSEALED, kind)) + len(body).to_bytes(_LENGTH_BYTES, "big") + body
     assert len(data) <= INTRODUCTION_BYTES
     return data.ljust(INTRODUCTION_BYTES, b"\0")
 
@@ -116,10 +113,9 @@ def stranger_notice(hello: bytes) -> bytes:
     Raises:
         IntroductionError: the packet does not have the length of a hello.
     """
-    is_long_enough = HELLO_HEADER_BYTES + EPHEMERAL_BYTES < len(hello) <= HANDSHAKE_BYTES_MAX
-    if not is_long_enough or (hello[0] == WIRE_VERSION and len(hello) != HELLO_BYTES):
+    if not HELLO_HEADER_BYTES + EPHEMERAL_BYTES < len(hello) <= HANDSHAKE_BYTES_MAX:
         raise IntroductionError("not a valid handshake request (hello)")
-    return bytes((WIRE_VERSION, STRANGER)) + ephemeral_of_hello(hello)
+    return bytes((UNSEALED, STRANGER)) + ephemeral_of_hello(hello)
 
 
 def ephemeral_of_notice(data: bytes) -> bytes:
@@ -136,4 +132,4 @@ def trust_datagram(trust_list: bytes) -> bytes:
 
     To prevent amplification, do not send it if it is longer than the request, INTRODUCTION_BYTES.
     """
-    return bytes((WIRE_VERSION, TRUST)) + trust_list
+    return bytes((UNSEALED, TRUST)) + trust_list

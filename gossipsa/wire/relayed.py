@@ -6,7 +6,7 @@ decoded with all other messages. Add none: a feature sends its messages in the o
 
 from __future__ import annotations
 
-from typing import Annotated, ClassVar
+from typing import Annotated
 
 from msgspec import Meta
 
@@ -51,15 +51,11 @@ SessionKeys = Annotated[tuple[SessionKey, ...], Meta(max_length=SESSIONS_A_MESSA
 class SeekSessions(Value, frozen=True, tag=119):
     """Asks whether the receiver serves these RADIUS sessions. Without an answer, the sender stops them."""
 
-    NEW_AT: ClassVar[int] = 2
-
     sessions: Annotated[tuple[SoughtSession, ...], Meta(max_length=SESSIONS_A_MESSAGE_MAX)]
 
 
 class ReportSessions(Value, frozen=True, tag=120):
     """Response to `SeekSessions`. It is also sent, unrequested, by a gateway that has stopped sessions."""
-
-    NEW_AT: ClassVar[int] = 2
 
     served: SessionKeys = ()
     """The sender accounts for these."""

@@ -3,9 +3,6 @@
 A packet is `version, kind, session index (8 B), counter (8 B), ciphertext`. UDP datagrams and TCP frames have
 separate counters and replay windows. A session belongs to one instance on each side.
 
-There are two handshake versions (see `handshake`). Hellos of both are sent at once, and a release that knows
-only the first rejects the second. The session with the higher version is used.
-
 An unanswered hello is retransmitted over TCP too, and a handshake is answered on the channel on which it
 arrived. A session can therefore be established if either UDP or TCP works.
 """
@@ -18,22 +15,19 @@ import msgspec
 
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import BootId, GatewayInstance, GatewayName
-from gossipsa.wire.capabilities import Capability
+from gossipsa.wire.capabilities import OWN_CAPABILITIES, Capability
 from gossipsa.wire.channel import Channel, SealError
 from gossipsa.wire.conversation import (
     HEADER_BYTES,
     SESSION_AGE_MAX_NS,
     Conversation,
-    Payload,
     Session,
     Waiting,
-    encoded,
 )
-from gossipsa.wire.greetings import HANDSHAKES, Greetings
-from gossipsa.wire.handshake import HELLO, WELCOME, hint_of_hello
+from gossipsa.wire.greetings import Greetings
+from gossipsa.wire.handshake import HELLO, VERSION, WELCOME, hint_of_hello
 from gossipsa.wire.hybrid import is_key_share
 from gossipsa.wire.keyring import Keyring, Peer
-from gossipsa.wire.levels import LEVEL, NotAtLevelError
 
 __all__ = [
     "DATAGRAM_BYTES_MAX",
@@ -67,10 +61,12 @@ _SESSION_AGE_RENEW_NS = 120_000 * _MS
 _SILENCE_NS = 1_000 * _MS
 _CONFIRMED_SESSIONS_MAX = 64
 _UNCONFIRMED_SESSIONS_MAX = 4
-"""The limit applies separately to each handshake version and each initiating side."""
+"""The limit applies separately to each initiating side."""
 _QUEUE_MESSAGES_MAX = 64
 _QUEUE_BYTES_MAX = 4 << 20
 
+_RETIRED_HELLO = bytes((1, HELLO))
+"""Version 0.8.0 sends one beside each hello unless the trust list forbids that. It is no fault."""
 _CHANNELS = {channel.value: channel for channel in Channel}
 
 
@@ -100,8 +96,7 @@ class Sessions:
 
     Args:
         entropy: returns the given number of random bytes, for ephemeral keys and session indexes.
-        versions: the supported handshake versions; see `handshake`.
-        is_hybrid: add ML-KEM with each peer that does the same; see `_hybrid`. Encapsulation draws from
+        is_hybrid: add ML-KEM with each peer that does the same; see `hybrid`. Encapsulation draws from
             OpenSSL's generator, so the packets are then not reproducible from `entropy`.
     """
 
@@ -111,18 +106,12 @@ class Sessions:
         keyring: Keyring,
         boot: BootId,
         entropy: Callable[[int], bytes],
-        versions: tuple[int, ...] = tuple(HANDSHAKES),
         is_hybrid: bool = False,
     ) -> None:
         self._keyring = keyring
-        self._versions = versions
-        self._greetings = Greetings(
-            keyring=keyring, boot=boot, entropy=entropy, versions=versions, is_hybrid=is_hybrid
-        )
+        self._greetings = Greetings(keyring=keyring, boot=boot, entropy=entropy, is_hybrid=is_hybrid)
         self._conversations: dict[GatewayName, Conversation] = {}
         self._by_index: dict[bytes, tuple[Conversation, Session]] = {}
-        self.queue_drops = 0
-        """Messages dropped because too many waited for a handshake, or because the peer cannot read them."""
 
     def boot_of(self, name: GatewayName, *, now_ns: int) -> BootId | None:
         """Return the instance ID of the gateway's current session, or None if there is no session."""
@@ -130,15 +119,11 @@ class Sessions:
         session = conversation.newest(now_ns) if conversation else None
         return session.boot if session else None
 
-    def level(self, name: GatewayName) -> int:
-        """Return a gateway's protocol level, or our own before the first handshake. See `levels`."""
+    def is_older(self, name: GatewayName, *, now_ns: int) -> bool:
+        """True if a gateway's current session shows that it lacks a procedure of this release."""
         conversation = self._conversations.get(name)
-        return conversation.level if conversation else LEVEL
-
-    def capabilities(self, name: GatewayName) -> int:
-        """Return the capability bits that a gateway has announced; 0 before the first handshake."""
-        conversation = self._conversations.get(name)
-        return conversation.capabilities if conversation else 0
+        session = conversation.newest(now_ns) if conversation else None
+        return session is not None and bool(OWN_CAPABILITIES & ~session.capabilities)
 
     def is_hybrid(self, name: GatewayName, *, now_ns: int) -> bool | None:
         """Return whether the current session with a gateway used ML-KEM; None if there is no session."""
@@ -148,36 +133,30 @@ class Sessions:
             return None
         return self._greetings.is_hybrid and bool(session.capabilities & Capability.HYBRID)
 
-    def seal(
-        self, to: GatewayName, payload: Payload, *, channel: Channel, now_ns: int
-    ) -> tuple[Outgoing, ...]:
+    def seal(self, to: GatewayName, payload: bytes, *, channel: Channel, now_ns: int) -> tuple[Outgoing, ...]:
         """Encrypt a message and return the packets to send. Without a session, queue it and send hellos.
 
         Raises:
             UnknownGatewayError: the gateway's identity is not known.
             MessageTooLongError: the payload does not fit the channel.
-            NotAtLevelError: the gateway's protocol level cannot represent the payload.
         """
         conversation = self._conversation(self._keyring.peer(to))
-        data = encoded(payload, conversation.level)
         longest = DATAGRAM_PAYLOAD_BYTES_MAX if channel is Channel.DATAGRAM else FRAME_PAYLOAD_BYTES_MAX
-        if len(data) > longest:
+        if len(payload) > longest:
             raise MessageTooLongError(
-                f"a message of {len(data)} bytes is too long for a {channel.name.lower()}"
+                f"a message of {len(payload)} bytes is too long for a {channel.name.lower()}"
             )
         session = conversation.newest(now_ns)
         if session is None:
-            self._enqueue(conversation, Waiting(channel, payload, len(data)))
+            self._enqueue(conversation, Waiting(channel, payload))
             return self._send_hellos(conversation, now_ns)
-        out = [Outgoing(to, channel, session.seal(channel, data))]
+        out = [Outgoing(to, channel, session.seal(channel, payload))]
         silent = (
             now_ns - conversation.heard_ns > _SILENCE_NS and now_ns - conversation.spoke_ns <= _SILENCE_NS
         )
         if silent or now_ns - session.made_ns > _SESSION_AGE_RENEW_NS:
             # Renew an old session. A silent peer may have restarted and lost the session.
             out.extend(self._send_hellos(conversation, now_ns))
-        elif hellos := self._greetings.better_hellos(conversation, session, now_ns):
-            out.extend(Outgoing(to, channel, hello) for hello in hellos)
         conversation.spoke_ns = now_ns
         return tuple(out)
 
@@ -198,7 +177,9 @@ class Sessions:
         """
         if len(data) < 2:
             raise SealError("truncated")
-        if data[0] not in self._versions:
+        if data.startswith(_RETIRED_HELLO):
+            return None, ()
+        if data[0] != VERSION:
             raise SealError("unknown version")
         kind = data[1]
         sealed_channel = _CHANNELS.get(kind)
@@ -219,15 +200,15 @@ class Sessions:
         return self._greetings.greeted(ephemeral)
 
     def greet_again(self, name: GatewayName, *, channel: Channel, now_ns: int) -> tuple[Outgoing, ...]:
-        """Retransmit the pending hellos at once on this channel, now that the gateway knows our identity."""
+        """Retransmit the pending hello at once on this channel, now that the gateway knows our identity."""
         conversation = self._conversations.get(name)
-        if conversation is None or not conversation.pending:
+        if conversation is None or conversation.pending is None:
             return ()
         conversation.hello_due_ns = now_ns
         return tuple(Outgoing(name, channel, hello) for hello in self._greetings.hellos(conversation, now_ns))
 
     def forget(self, name: GatewayName) -> None:
-        """Drop all sessions with a gateway, its pending hellos and its queued messages."""
+        """Drop all sessions with a gateway, its pending hello and its queued messages."""
         conversation = self._conversations.pop(name, None)
         if conversation is None:
             return
@@ -265,24 +246,19 @@ class Sessions:
 
     def _enqueue(self, conversation: Conversation, waiting: Waiting) -> None:
         conversation.queue.append(waiting)
-        conversation.queue_bytes += waiting.size_bytes
+        conversation.queue_bytes += len(waiting.payload)
         while len(conversation.queue) > _QUEUE_MESSAGES_MAX or conversation.queue_bytes > _QUEUE_BYTES_MAX:
-            conversation.queue_bytes -= conversation.queue.popleft().size_bytes
-            self.queue_drops += 1
+            conversation.queue_bytes -= len(conversation.queue.popleft().payload)
 
     def _flush(self, conversation: Conversation, session: Session) -> tuple[Outgoing, ...]:
         """Encrypt the messages that were queued for a session."""
-        out = []
-        for waiting in conversation.queue:
-            try:
-                data = encoded(waiting.payload, conversation.level)
-            except NotAtLevelError:
-                self.queue_drops += 1
-                continue
-            out.append(Outgoing(conversation.name, waiting.channel, session.seal(waiting.channel, data)))
+        out = tuple(
+            Outgoing(conversation.name, waiting.channel, session.seal(waiting.channel, waiting.payload))
+            for waiting in conversation.queue
+        )
         conversation.queue.clear()
         conversation.queue_bytes = 0
-        return tuple(out)
+        return out
 
     def _send_hellos(self, conversation: Conversation, now_ns: int) -> tuple[Outgoing, ...]:
         hellos = self._greetings.hellos(conversation, now_ns)
@@ -326,7 +302,6 @@ class Sessions:
         conversation.heard_ns = now_ns
         self._add(conversation, session, now_ns)
         conversation.supersede_other_boots(session)
-        conversation.meet(session)
         # Send at once, because the responder cannot use the session until it receives a packet on it.
         return self._confirm(conversation, session, channel)
 
@@ -345,7 +320,7 @@ class Sessions:
         if len(data) < OVERHEAD_BYTES:
             raise SealError("truncated")
         known = self._by_index.get(data[2 : HEADER_BYTES - 8])
-        if known is None or known[1].version != data[0]:
+        if known is None:
             raise SealError("unknown session")
         conversation, session = known
         identity = self._keyring.identity_of(conversation.name)
@@ -363,7 +338,6 @@ class Sessions:
             session.confirmed = True
             conversation.sessions_changed()
             conversation.supersede_other_boots(session)
-            conversation.meet(session)
             if session.initiated:
                 out = self._flush(conversation, session)
             else:
@@ -384,13 +358,10 @@ class Sessions:
                 self._drop(conversation, old)
         conversation.sessions.append(session)
         conversation.sessions_changed()
-        conversation.learn(session)
         self._by_index[session.own_index] = (conversation, session)
         confirmed = [old for old in conversation.sessions if old.confirmed]
         alike = [
-            old
-            for old in conversation.sessions
-            if not old.confirmed and (old.version, old.initiated) == (session.version, session.initiated)
+            old for old in conversation.sessions if not old.confirmed and old.initiated == session.initiated
         ]
         alike.sort(key=lambda old: old.number)
         for old in (*confirmed[:-_CONFIRMED_SESSIONS_MAX], *alike[:-_UNCONFIRMED_SESSIONS_MAX]):

@@ -37,14 +37,8 @@ TRUST_LIST_BYTES_MAX = 128 << 10
 VERSION_MAX = 1 << 62
 CLOCK_TOLERANCE_S = 300
 """How far a gateway's clock may lag behind the authority's before it rejects a new identity."""
-
-
-def serial_of_level(level: int) -> bytes:
-    """Return the reserved serial whose revocation disables a protocol level.
-
-    Older releases store it as an ordinary serial that matches no identity.
-    """
-    return b"level" + level.to_bytes(3, "big")
+OLD_HANDSHAKE_SERIAL = b"level\0\0\1"
+"""Matches no identity. Unless a trust list revokes it, version 0.8.0 accepts a weaker, retired handshake."""
 
 
 class TrustError(PeerError):
@@ -155,10 +149,6 @@ class TrustList(Value, frozen=True):
         """
         later = (entry for entry in self.revoked_names if delegation.issued_s <= entry.until_s)
         return max((entry.until_s for entry in later if delegation.allows(entry.name)), default=None)
-
-    def has_ended(self, level: int) -> bool:
-        """Return True if the operator has disabled this protocol level with `authority end-upgrade`."""
-        return serial_of_level(level) in self.revoked_serials
 
     def accepts(self, newer: TrustList) -> bool:
         """Return True if a gateway that uses this list should replace it with `newer`."""

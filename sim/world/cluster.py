@@ -104,7 +104,7 @@ class ClusterSettings:
     quirks: tuple[tuple[str, Quirk], ...] = ()
     """Pairs of a client's name and one of its quirks."""
     shares_lanes: bool = True
-    """False makes the gateways treat lanes as releases without rule R11 do."""
+    """False turns rule R11 off, which makes lanes scarce."""
     rekey_interval_ns: int | None = None
     """The interval between a client's rekeys, every third of which is of the IKE_SA; None for never."""
     connect_after_ns: int = 300 * MILLISECOND_NS

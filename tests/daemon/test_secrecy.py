@@ -10,7 +10,7 @@ from pathlib import Path
 import trio
 
 from gossipsa.ikev2.sa_keys import child_keys_of, ike_keys_of
-from gossipsa.wire.handshake import NOISE_VERSION, WELCOME
+from gossipsa.wire.handshake import VERSION, WELCOME
 from tests.releases.fixed_day import IDENTITIES, client_of, play
 from tests.releases.gateway_process import ROOT
 
@@ -38,9 +38,7 @@ def spellings(secret):
 def cause_a_debug_line(files):
     """Send a handshake response that nobody awaits. Otherwise, a run has a debug line only by chance."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
-        sender.sendto(
-            bytes((NOISE_VERSION, WELCOME)) + bytes(128), (str(files.mesh.address), files.mesh.port)
-        )
+        sender.sendto(bytes((VERSION, WELCOME)) + bytes(128), (str(files.mesh.address), files.mesh.port))
 
 
 def test_no_key_is_in_a_debug_log_a_state_file_an_answer_or_a_metric():

@@ -31,11 +31,11 @@ from gossipsa.core.swim.coordinates import (
 from gossipsa.daemon.transport.framing import FrameError, FrameReader, encode_frame
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import BootId, Endpoint, GatewayName
+from gossipsa.wire import handshake, noise
 from gossipsa.wire import hybrid as _hybrid
-from gossipsa.wire import noise, noise_handshake
 from gossipsa.wire.codec import Decoder, MessageDecodeError, encode
 from gossipsa.wire.conversation import Session
-from gossipsa.wire.greetings import HANDSHAKES, Greetings
+from gossipsa.wire.greetings import Greetings
 from gossipsa.wire.handshake import Greeting, Parties
 from gossipsa.wire.identity import decode_identity
 from gossipsa.wire.introduction import (
@@ -51,8 +51,6 @@ from gossipsa.wire.introduction import (
     trust_datagram,
 )
 from gossipsa.wire.key_pair import KeyPair
-from gossipsa.wire.noise_handshake import NoiseCipher
-from gossipsa.wire.old_handshake import KeyedCipher
 from gossipsa.wire.sessions import (
     DATAGRAM_BYTES_MAX,
     FRAME_BYTES_MAX,
@@ -81,9 +79,8 @@ def targets() -> Iterator[Target]:
     for name, decoder in decoders().items():
         yield from _of_decoder(name, decoder)
     yield _messages()
-    for version in HANDSHAKES:
-        yield _hello(version)
-        yield _welcome(version)
+    yield _hello()
+    yield _welcome()
     yield from _hybrid_packets()
     yield _sessions()
     yield _frames()
@@ -148,38 +145,36 @@ def _pairs() -> tuple[KeyPair, KeyPair]:
     return KeyPair.from_private(bytes([1]) * 32), KeyPair.from_private(bytes([2]) * 32)
 
 
-def _hello(version: int) -> Target:
+def _hello() -> Target:
     ours, theirs = _pairs()
-    module = HANDSHAKES[version]
-    hello = module.make_hello(
+    hello = handshake.make_hello(
         Parties(theirs, ours.public, b""), _GREETING, own_hint=bytes(8), ephemeral_private=bytes(32)
     )
     return Target(
-        name=f"handshake-{version}-hello",
-        run=lambda data: module.open_hello(data, Parties(ours, theirs.public, b"")).answer(
+        name="handshake-hello",
+        run=lambda data: handshake.open_hello(data, Parties(ours, theirs.public, b"")).answer(
             _GREETING, ephemeral_private=bytes([3]) * 32
         ),
         refuses=(PeerError,),
         seeds=(hello.data,),
         input_bytes_max=DATAGRAM_BYTES_MAX,
         covers=(
-            name_of(module.open_hello),
-            name_of(type(module.open_hello(hello.data, Parties(ours, theirs.public, b""))).answer),
+            name_of(handshake.open_hello),
+            name_of(type(handshake.open_hello(hello.data, Parties(ours, theirs.public, b""))).answer),
             *_IN_NOISE,
         ),
     )
 
 
-def _welcome(version: int) -> Target:
+def _welcome() -> Target:
     ours, theirs = _pairs()
-    module = HANDSHAKES[version]
-    pending = module.make_hello(
+    pending = handshake.make_hello(
         Parties(ours, theirs.public, b""), _GREETING, own_hint=bytes(8), ephemeral_private=bytes(32)
     )
-    heard = module.open_hello(pending.data, Parties(theirs, ours.public, b""))
+    heard = handshake.open_hello(pending.data, Parties(theirs, ours.public, b""))
     welcome, _ = heard.answer(_GREETING, ephemeral_private=bytes([3]) * 32)
     return Target(
-        name=f"handshake-{version}-welcome",
+        name="handshake-welcome",
         run=pending.accept,
         refuses=(PeerError,),
         seeds=(welcome,),
@@ -190,11 +185,11 @@ def _welcome(version: int) -> Target:
 
 def _hybrid_packets() -> Iterator[Target]:
     ours, theirs = _pairs()
-    hello = noise_handshake.make_hello(
+    hello = handshake.make_hello(
         Parties(ours, theirs.public, b""), _GREETING, own_hint=bytes(8), ephemeral_private=bytes(32)
     )
     pending = _hybrid.HybridHello(hello, bytes(_hybrid.SEED_BYTES))
-    heard = noise_handshake.open_hello(hello.data, Parties(theirs, ours.public, b""))
+    heard = handshake.open_hello(hello.data, Parties(theirs, ours.public, b""))
 
     def welcome(share: bytes) -> bytes:
         return _hybrid.open_key_share(share, heard).answer(_GREETING, ephemeral_private=bytes([3]) * 32)[0]
@@ -253,8 +248,7 @@ def _sessions() -> Target:
             name_of(Greetings.accept),
             name_of(Session.open),
             "gossipsa.wire.conversation:_Opener.open",
-            name_of(KeyedCipher.open),
-            name_of(NoiseCipher.open),
+            name_of(handshake.Cipher.open),
         ),
     )
 

@@ -8,8 +8,17 @@ import pytest
 
 from gossipsa.core.model.inputs import DatagramReceived
 from gossipsa.core.swim.messages import Ping
-from gossipsa.wire.greetings import HANDSHAKES
-from gossipsa.wire.handshake import HELLO, WELCOME, WIRE_VERSION, Greeting, Parties, key_hint, pair_context
+from gossipsa.wire.handshake import (
+    HELLO,
+    VERSION,
+    WELCOME,
+    Greeting,
+    Parties,
+    key_hint,
+    make_hello,
+    pair_context,
+)
+from gossipsa.wire.introduction import UNSEALED
 from gossipsa.wire.key_pair import KeyPair
 from gossipsa.wire.sessions import DATAGRAM_BYTES_MAX, Channel
 from tests.authorities import MESH, keys_of
@@ -64,33 +73,28 @@ def test_noise_gets_no_answer(rig: Rig) -> None:
     noise += [
         bytes((version, kind)) + random.randbytes(120)
         for number in range(COUNT // 8)
-        for version in HANDSHAKES
-        for kind in range(HELLO if version == WIRE_VERSION else WELCOME, 5)
+        for version in (UNSEALED, VERSION)
+        for kind in range(HELLO if version == UNSEALED else WELCOME, 5)
     ]
     assert flood(rig, noise) == 0
     assert_whole(rig)
 
 
-def hello_of(rig: Rig, keys: KeyPair, random: Random, *, version: int, number: int = 1) -> bytes:
+def hello_of(rig: Rig, keys: KeyPair, random: Random, *, number: int = 1) -> bytes:
     """A hello in the name of a gateway, with its keys or with others."""
     name = OTHERS[0]
     parties = Parties(keys, keys_of(OWN).exchange.public, pair_context(MESH, name, OWN))
     greeting = Greeting(random.randbytes(8), rig.others[name].boot, 2, number)
     hint = key_hint(MESH, name, keys_of(name).exchange.public)
-    return (
-        HANDSHAKES[version]
-        .make_hello(parties, greeting, own_hint=hint, ephemeral_private=random.randbytes(32))
-        .data
-    )
+    return make_hello(parties, greeting, own_hint=hint, ephemeral_private=random.randbytes(32)).data
 
 
-@pytest.mark.parametrize("version", HANDSHAKES)
-def test_forged_hellos_and_welcomes_get_no_answer(rig: Rig, version: int) -> None:
-    hello = hello_of(rig, KeyPair.from_private(bytes(32)), Random(5), version=version)
+def test_forged_hellos_and_welcomes_get_no_answer(rig: Rig) -> None:
+    hello = hello_of(rig, KeyPair.from_private(bytes(32)), Random(5))
     hint = hello[2:10]
     forged = [hello[:2] + hint + hello[10:-1] + bytes((number % 256,)) for number in range(COUNT // 4)]
-    forged += [bytes((version, WELCOME)) + bytes(8) + hello[10:]] * 100
-    forged += [bytes((version, HELLO)) + hint + bytes(32) + hello[42:]] * 100
+    forged += [bytes((VERSION, WELCOME)) + bytes(8) + hello[10:]] * 100
+    forged += [bytes((VERSION, HELLO)) + hint + bytes(32) + hello[42:]] * 100
     assert flood(rig, forged) == 0
     assert_whole(rig)
 
@@ -126,12 +130,11 @@ def test_truncated_extended_and_flipped_datagrams_are_refused(rig: Rig) -> None:
     assert_whole(rig)
 
 
-@pytest.mark.parametrize("version", HANDSHAKES)
-def test_replayed_hello_of_another_boot_takes_no_session_away(rig: Rig, version: int) -> None:
+def test_replayed_hello_of_another_boot_takes_no_session_away(rig: Rig) -> None:
     """Hellos of earlier boots were recorded: whoever repeats them gets welcomes that are of no use to him."""
     random = Random(4)
     keys = keys_of(OTHERS[0]).exchange
-    hellos = [hello_of(rig, keys, random, version=version, number=number) for number in range(100)]
+    hellos = [hello_of(rig, keys, random, number=number) for number in range(100)]
     flood(rig, hellos * 2)
     assert_whole(rig)
     assert rig.now_ns > MS

@@ -54,8 +54,7 @@ def test_procedures_work_on_one_mesh(tmp_path: Path) -> None:
             create, add, *blocks["reference/authority"] = blocks["reference/authority"]
             blocks["operations"].insert(0, add)
             blocks["installation"] += _BLOCK.findall((DOCS.parent / "CHANGELOG.md").read_text())
-            # The mesh still accepts version 0.1.0, so that the upgrade can be ended.
-            run_commands(hosts, create.replace(" --current-protocol-only", ""))
+            run_commands(hosts, create)
             for page in PAGES:
                 run_commands(hosts, "".join(blocks[page]))
             members = hosts.type("brussels", "gossipsa members").stdout

@@ -10,10 +10,9 @@ from gossipsa.core.mesh.mesh_message import MESSAGE_DECODER
 from gossipsa.wire.channel import Channel
 from gossipsa.wire.codec import encode
 from gossipsa.wire.gateway_keys import GatewayKeys
-from gossipsa.wire.handshake import Greeting, Parties, key_hint, pair_context
+from gossipsa.wire.handshake import Greeting, Parties, key_hint, make_hello, pair_context
 from gossipsa.wire.identity import decode_identity
 from gossipsa.wire.introduction import decode_introduction, is_endpoint_genuine
-from gossipsa.wire.noise_handshake import make_hello
 from tests.observer.conversation import GATEWAY, MESH, OBSERVER, PAGE, Reader, find, parse, render
 
 
@@ -47,7 +46,7 @@ def test_daemon_reads_the_same() -> None:
             assert is_endpoint_genuine(decode_identity(introduction.identity), introduction)
         elif data[1] in (3, 4):
             ciphers = agreement.ours if sender == OBSERVER else agreement.theirs
-            payload = ciphers[Channel(data[1])].open(int.from_bytes(data[10:18], "big"), data[:18], data[18:])
+            payload = ciphers[Channel(data[1])].open(int.from_bytes(data[10:18], "big"), data[18:])
             if payload:
                 # What the daemon writes in full, others may write without the defaults at the end.
                 assert MESSAGE_DECODER.decode(encode(message := MESSAGE_DECODER.decode(payload))) == message

@@ -13,7 +13,6 @@ from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.core.replication.iblt import cell_indexes
 from gossipsa.core.swim.messages import Message
-from gossipsa.wire.levels import exists_at
 
 PAGE = Path(__file__).parents[2] / "docs" / "internals" / "protocol.md"
 FIRST_OPTIONAL = 80
@@ -39,8 +38,7 @@ def test_every_message_is_specified_or_optional() -> None:
         if number < FIRST_OPTIONAL:
             assert f"`{name}`" in text, f"specify {name}, or give it a number of {FIRST_OPTIONAL} or more"
         else:
-            assert not exists_at(kind, 1), f"{name} needs NEW_AT: level 1 cannot ignore a message"
-            assert re.search(rf"^### {number} {name} .*\n\n\S", reference, re.MULTILINE), name
+            assert re.search(rf"^### {number} {name}\n\n\S", reference, re.MULTILINE), name
 
 
 def test_every_reason_for_a_refusal_is_specified() -> None:

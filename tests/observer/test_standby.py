@@ -183,6 +183,12 @@ def test_claims_are_refused_while_the_owner_lives_or_the_redirect_runs() -> None
     assert b.last(Message.ANSWER_CLAIMS)[1][0][2:] == [OUTBID, [2, boot("b")]]
 
 
+def test_group_claim_is_answered_with_every_client_as_an_exception() -> None:
+    b = Standby()
+    b.receive("c", [Message.CLAIM_GROUP, 7, "a", [1, boot("a")], 1 << 31, False, [CLIENT]])
+    assert b.last(Message.ANSWER_GROUP_CLAIM)[1:] == [7, False, [CLIENT]]
+
+
 def test_standby_continues_above_a_claimant_that_died() -> None:
     b = Standby()
     b.kill("a")

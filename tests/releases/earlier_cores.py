@@ -1,145 +1,103 @@
-"""The cores of earlier releases behind the current interface, for mixed meshes in the simulator.
+"""The core of the latest release behind the current interface, for mixed meshes in the simulator.
 
-Inputs and effects are the same classes in both releases, but for fields and kinds that came later. So values
-pass between them field by field; what the other side does not know is left out.
+Inputs and effects pass between the two packages field by field, and what the other side lacks is left out. A
+class is found by its name, in whichever module defines it. After renaming a class or a field that crosses the
+core's interface, add it to RENAMED: test_mixed_cores.py fails until then.
 """
 
 from __future__ import annotations
 
 import importlib
-import inspect
 import re
 import sys
+from collections import defaultdict
 from collections.abc import Callable, Iterable
 from difflib import SequenceMatcher
 from enum import Enum
 from functools import cache, partial
 from pathlib import Path
-from typing import Any, ClassVar
+from typing import Any
 
 import msgspec
 
-from gossipsa.core.gateway import Gateway
 from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.inputs import Input
 from gossipsa.identifiers import Secret
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
-from tests.releases.earlier_release import (
-    BEFORE,
-    FIFTH,
-    FIRST,
-    FOURTH,
-    LATEST,
-    SIXTH,
-    THIRD,
-    Release,
-    made_once,
-)
+from tests.releases.earlier_release import LATEST, made_once
 
-_OURS = "gossipsa"
+RENAMED: dict[str, str] = {}
+"""The release's name of a class or field, and today's: `"Old": "New"`, or `"Old.field": "new_field"`.
+
+A parameter of `Gateway` counts as its field. Empty the table after a release."""
+OURS, THEIRS = "gossipsa", "gossipsa_latest"
+
 _IMPORT = re.compile(r"^(\s*(?:from|import) )gossipsa\b", re.MULTILINE)
+_CLASS = re.compile(r"^class (\w+)", re.MULTILINE)
+_RETIRED_FOLDERS = {"_released", "_compat"}
 
 
-class EarlierCore:
-    """The `Gateway` of an earlier release, in place of the current one."""
-
-    release: ClassVar[Release]
-    package: ClassVar[str]
-    """The name under which that release is imported."""
+class LatestCore:
+    """The `Gateway` of the latest release, in place of the current one. Raises NoHistoryError."""
 
     def __init__(
         self, *, keyring: Keyring, random: Any, entropy: Callable[[int], bytes], **rest: Any
     ) -> None:
-        _make_importable(self.release, self.package)
-        theirs = importlib.import_module(f"{self.package}.wire.keyring").Keyring(
-            keys=translated(keyring._keys, self.package),
-            identity=translated(keyring.own, self.package),
-            trust=translated(keyring.trust, self.package),
+        theirs = _known(Keyring, THEIRS)(
+            keys=translated(keyring._keys, THEIRS),
+            identity=translated(keyring.own, THEIRS),
+            trust=translated(keyring.trust, THEIRS),
             unix_s=keyring.calendar.now_s,
         )
-        gateway = _known(Gateway, self.package)
-        known = inspect.signature(gateway).parameters
-        settings = {name: translated(value, self.package) for name, value in rest.items() if name in known}
-        self._core = gateway(keyring=theirs, random=random, entropy=entropy, **settings)
+        effects = importlib.import_module(f"{THEIRS}.core.model.effects")
+        arguments = {
+            _field_name("Gateway", name, THEIRS): translated(value, THEIRS)
+            for name, value in rest.items()
+            if name != "optional_effects"
+        }
+        (gateway,) = classes_named("Gateway", THEIRS, below="core")
+        self._core = gateway(
+            keyring=theirs,
+            random=random,
+            entropy=entropy,
+            optional_effects=effects.OPTIONAL_EFFECTS,
+            **arguments,
+        )
 
     def handle(self, event: Input, *, now_ns: int) -> tuple[Effect, ...]:
-        if _counterpart(type(event), self.package) is None:
-            # Its driver did not tell such things.
+        if counterpart(type(event), THEIRS) is None:
+            # The release's driver did not report such things.
             return ()
-        effects = self._core.handle(translated(event, self.package), now_ns=now_ns)
-        # Today's driver limits the keys of their creator without being asked.
-        effects = [effect for effect in effects if type(effect).__name__ != "FenceCreator"]
-        return tuple(translated(effect, _OURS) for effect in effects if _counterpart(type(effect), _OURS))
+        return translated(self._core.handle(translated(event, THEIRS), now_ns=now_ns), OURS)
 
     def handle_all(self, events: Iterable[Input], *, now_ns: int) -> tuple[Effect, ...]:
         return tuple(effect for event in events for effect in self.handle(event, now_ns=now_ns))
 
     def next_deadline_ns(self) -> int | None:
-        due_ns: int | None = self._core.next_deadline_ns()
-        return due_ns
+        return self._core.next_deadline_ns()
 
     def status(self, *, now_ns: int) -> GatewayStatus:
-        status: GatewayStatus = translated(self._core.status(now_ns=now_ns), _OURS)
-        return status
+        return translated(self._core.status(now_ns=now_ns), OURS)
 
     def client_statuses(self) -> tuple[ClientStatus, ...]:
-        statuses: tuple[ClientStatus, ...] = translated(self._core.client_statuses(), _OURS)
-        return statuses
+        return translated(self._core.client_statuses(), OURS)
 
 
-class FirstCore(EarlierCore):
-    """The core of the first release."""
-
-    release, package = FIRST, "gossipsa_first"
-
-
-class CoreBefore(EarlierCore):
-    """The core of version 0.2.0."""
-
-    release, package = BEFORE, "gossipsa_before"
-
-
-class ThirdCore(EarlierCore):
-    """The core of version 0.3.0."""
-
-    release, package = THIRD, "gossipsa_third"
-
-
-class FourthCore(EarlierCore):
-    """The core of version 0.4.0."""
-
-    release, package = FOURTH, "gossipsa_fourth"
-
-
-class FifthCore(EarlierCore):
-    """The core of version 0.5.0."""
-
-    release, package = FIFTH, "gossipsa_fifth"
-
-
-class SixthCore(EarlierCore):
-    """The core of version 0.6.0."""
-
-    release, package = SIXTH, "gossipsa_sixth"
-
-
-class LatestCore(EarlierCore):
-    """The core of the latest release."""
-
-    release, package = LATEST, "gossipsa_latest"
+def latest_on(*names: str) -> Callable[..., Any]:
+    """Return a `make_core` that runs the latest release on these gateways, and today's core on the others."""
+    (current,) = classes_named("Gateway", OURS, below="core")
+    return lambda **arguments: (LatestCore if arguments["keyring"].name in names else current)(**arguments)
 
 
 def translated(value: Any, to: str) -> Any:
     """The same value, of the classes of the other package."""
     if isinstance(value, type):
-        return _counterpart(value, to)
+        return _known(value, to)
     if isinstance(value, msgspec.Struct):
-        kind, fields = _fields(type(value), to)
-        if to in (FirstCore.package, CoreBefore.package) and getattr(value, "return_interval_ns", None) == 0:
-            # These releases always pace a failback, so they keep their own default.
-            fields = tuple(name for name in fields if name != "return_interval_ns")
-        return kind(**{name: translated(getattr(value, name), to) for name in fields})
+        kind = _known(type(value), to)
+        fields = shared_fields(type(value), to)
+        return kind(**{other: translated(getattr(value, name), to) for name, other in fields.items()})
     if isinstance(value, tuple | list | frozenset):
         return type(value)(translated(item, to) for item in value)
     if isinstance(value, dict):
@@ -150,45 +108,71 @@ def translated(value: Any, to: str) -> Any:
 
 
 @cache
-def _fields(kind: type[msgspec.Struct], to: str) -> tuple[type, tuple[str, ...]]:
+def shared_fields(kind: type[msgspec.Struct], to: str) -> dict[str, str]:
+    """The fields that a struct shares with its counterpart, each with its name there."""
     other = _known(kind, to)
-    return other, tuple(name for name in kind.__struct_fields__ if name in other.__struct_fields__)
+    released = (other if to == THEIRS else kind).__name__
+    names = {name: _field_name(released, name, to) for name in kind.__struct_fields__}
+    return {name: there for name, there in names.items() if there in other.__struct_fields__}
+
+
+@cache
+def counterpart(kind: type, to: str) -> type | None:
+    """The same class in the other package. Among namesakes, the one with the most similar fields and path."""
+    names = RENAMED if to == OURS else {new: old for old, new in RENAMED.items() if "." not in old}
+
+    def likeness(other: type) -> tuple[float, ...]:
+        return tuple(
+            SequenceMatcher(a=getattr(kind, each, ()), b=getattr(other, each, ())).ratio()
+            for each in ("__struct_fields__", "_member_names_", "__module__")
+        )
+
+    return max(classes_named(names.get(kind.__name__, kind.__name__), to), key=likeness, default=None)
+
+
+def classes_named(name: str, package: str, *, below: str = "") -> list[type]:
+    """Import and return all classes of this name."""
+    modules = (each for each in _definitions(package).get(name, ()) if each.startswith(f"{package}.{below}"))
+    return [getattr(importlib.import_module(module), name) for module in modules]
+
+
+def _field_name(released_class: str, name: str, to: str) -> str:
+    for old, new in RENAMED.items():
+        kind, _, field = old.partition(".")
+        if kind == released_class and field and name == (field if to == OURS else new):
+            return new if to == OURS else field
+    return name
 
 
 def _known(kind: type, to: str) -> Any:
-    other = _counterpart(kind, to)
-    assert other is not None, f"{to} has no {kind.__name__}"
+    other = counterpart(kind, to)
+    assert other is not None, f"{to} has no {kind.__name__}: see RENAMED"
     return other
 
 
 @cache
-def _counterpart(kind: type, to: str) -> type | None:
-    """The class of the same name in the other package. Among several, the one with the most similar path."""
-    found = {
-        other
-        for name, module in list(sys.modules.items())
-        if name.partition(".")[0] == to and isinstance(other := vars(module).get(kind.__name__), type)
-    }
-    return max(
-        found, key=lambda it: SequenceMatcher(a=it.__module__, b=kind.__module__).ratio(), default=None
-    )
+def _definitions(package: str) -> dict[str, list[str]]:
+    """The modules that define each class name."""
+    root = Path(__file__).parents[2] if package == OURS else _importable_release()
+    found = defaultdict(list)
+    for file in sorted((root / package).rglob("*.py")):
+        parts = file.relative_to(root).with_suffix("").parts
+        for name in _CLASS.findall(file.read_text()) if _RETIRED_FOLDERS.isdisjoint(parts) else ():
+            found[name].append(".".join(parts).removesuffix(".__init__"))
+    return dict(found)
 
 
-@cache
-def _make_importable(release: Release, package: str) -> None:
-    """Raises NoHistoryError."""
-    source = release.source() / "gossipsa"
-    renamed = made_once(
-        source.parent.with_name(f"{release.commit}-{package}"), partial(_rename, source, package)
-    )
-    # At the end: `gossipsa` stays ours.
+def _importable_release() -> Path:
+    source = LATEST.source() / OURS
+    renamed = made_once(source.parent.with_name(f"{LATEST.commit}-{THEIRS}"), partial(_rename, source))
     sys.path.append(str(renamed))
+    return renamed
 
 
-def _rename(source: Path, package: str, to: Path) -> None:
+def _rename(source: Path, to: Path) -> None:
     for file in source.rglob("*.py"):
-        renamed = to / package / file.relative_to(source)
+        renamed = to / THEIRS / file.relative_to(source)
         renamed.parent.mkdir(parents=True, exist_ok=True)
         # The release's import hook must not answer for the current package.
-        text = file.read_text().replace('_PREFIX = "gossipsa."', f'_PREFIX = "{package}."')
-        renamed.write_text(_IMPORT.sub(rf"\1{package}", text))
+        text = file.read_text().replace('_PREFIX = "gossipsa."', f'_PREFIX = "{THEIRS}."')
+        renamed.write_text(_IMPORT.sub(rf"\1{THEIRS}", text))

@@ -17,7 +17,7 @@ from gossipsa.cli.demo.service_address import PathTestedClient, add_service_addr
 from gossipsa.cli.demo.traffic import ClientSockets, exchange_packets
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import Identity
-from gossipsa.wire.levels import encode_at
+from gossipsa.wire.codec import encode
 from tests.daemon.test_three_gateways import until
 from tests.releases.gateway_process import WITHIN_S, Gateway
 
@@ -124,7 +124,7 @@ def client_of(index, source=_ANYWHERE, entry=_ANYWHERE):
 
 async def _connect(gateway, index, source, entry):
     name, state = client_of(index, source, entry)
-    encoded = base64.b64encode(encode_at(state, 1)).decode()
+    encoded = base64.b64encode(encode(state)).decode()
     await gateway.ask({"op": "offer", "client": name.hex(), "state": encoded})
     return PathTestedClient(client=name, state=state)
 

@@ -22,7 +22,7 @@ from gossipsa.daemon.process.graceful_restart import listening_process
 from gossipsa.daemon.process.pidfd import end_process, open_process
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ipsec.security_association import ClientState
-from gossipsa.wire.levels import encode_at
+from gossipsa.wire.codec import encode
 from tests.daemon.test_three_gateways import until
 
 ROOT = Path(__file__).parents[2]
@@ -98,7 +98,7 @@ class Gateway:
     async def offer(self, index: int, client: Endpoint) -> tuple[ClientId, ClientState]:
         """Gives it a client that is there, as if its IKE daemon had negotiated it."""
         name, state = invent_client(index=index, client=client, gateway=self.files.ike, draw=os.urandom)
-        encoded = base64.b64encode(encode_at(state, 1)).decode()
+        encoded = base64.b64encode(encode(state)).decode()
         await self.ask({"op": "offer", "client": name.hex(), "state": encoded})
         return name, state
 

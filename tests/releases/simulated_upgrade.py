@@ -19,7 +19,7 @@ from sim.scenarios.scenario import Scenario, Stage, run
 from sim.world.cluster import Cluster, ClusterSettings
 from sim.world.process import Core
 from sim.world.shared_crypto import shared_crypto
-from tests.releases.earlier_cores import EarlierCore, FirstCore
+from tests.releases.earlier_cores import LatestCore
 
 AWAY_MS = 1_000
 """From the goodbye of one release to the start of the other."""
@@ -32,8 +32,7 @@ class Upgrade:
 
     observes = (ClientMoved,)
 
-    def __init__(self, earlier: type[EarlierCore]) -> None:
-        self._earlier = earlier
+    def __init__(self) -> None:
         self.upgraded: set[str] = set()
         self.moves = 0
         self.cluster: Cluster
@@ -43,7 +42,7 @@ class Upgrade:
         return self
 
     def make_core(self, **arguments: Any) -> Core:
-        kind = Gateway if arguments["keyring"].name in self.upgraded else self._earlier
+        kind = Gateway if arguments["keyring"].name in self.upgraded else LatestCore
         core: Core = kind(**arguments)
         return core
 
@@ -82,11 +81,9 @@ class Upgrade:
         }
 
 
-def upgrade(
-    *, gateways: int, clients: int, seed: int, earlier: type[EarlierCore] = FirstCore
-) -> tuple[dict[str, int], Violation | None]:
+def upgrade(*, gateways: int, clients: int, seed: int) -> tuple[dict[str, int], Violation | None]:
     """Runs one. Raises NoHistoryError."""
-    upgrading = Upgrade(earlier)
+    upgrading = Upgrade()
     scenario = Scenario(
         name="upgrade",
         summary="every gateway is upgraded and taken back: nobody is taken for dead, nobody moves",

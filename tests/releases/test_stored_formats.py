@@ -43,9 +43,9 @@ from gossipsa.wire.enrolment import decode_token
 from gossipsa.wire.enrolment_key import decode_enrolment_key
 from gossipsa.wire.identity import decode_request, make_request
 from gossipsa.wire.keyring import Keyring
-from gossipsa.wire.levels import OLDEST_LEVEL
 from gossipsa.wire.signing import SigningKey
 from gossipsa.wire.text_form import TextKind, from_text, to_text
+from gossipsa.wire.trust import OLD_HANDSHAKE_SERIAL
 from tests.releases.earlier_release import BEFORE, FIFTH, LATEST, SIXTH, THIRD, Release
 
 RECORDED = Path(__file__).parents[1] / "vectors" / "format_1"
@@ -169,7 +169,7 @@ def test_files_introduced_by_the_second_release_open(store: Callable[[Path], Non
     store(stored)
     (stored / "private.key").chmod(0o600)
     trust = read_trust_list(stored / "trust")
-    assert trust.has_ended(OLDEST_LEVEL)
+    assert OLD_HANDSHAKE_SERIAL in trust.revoked_serials
 
     issued = issued_under(stored / "trust", trust)
     first, renewed = issued.identities

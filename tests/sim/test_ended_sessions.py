@@ -2,10 +2,9 @@
 
 import pytest
 
-from gossipsa.core.gateway import Gateway
 from sim.judge.fates import Fate
 from sim.judge.play import play
-from tests.releases.earlier_cores import FifthCore
+from tests.releases.earlier_cores import latest_on
 from tests.sim.test_quiet_clients import QUIET, after, receives
 
 LAN, ROUTE, REDIRECT = "0 service lan; 0 share", "0 service route; 0 share", "0 share"
@@ -73,10 +72,7 @@ def test_disconnect_meets_a_move(method, fault, at_ms):
 @pytest.mark.parametrize("older", ["g1", "g2"])
 @pytest.mark.parametrize("cut", ["divide g1,c1|g2", "unplug g1"], ids=["standby", "former-owner"])
 def test_end_reaches_a_returning_gateway_in_a_mixed_pair(older, cut):
-    def make_core(**arguments):
-        return (FifthCore if arguments["keyring"].name == older else Gateway)(**arguments)
-
-    fares(Fate.TERMINATED, LAN, f"500 {cut} +8000; 5000 terminate c1", "g2 c1", make_core=make_core)
+    fares(Fate.TERMINATED, LAN, f"500 {cut} +8000; 5000 terminate c1", "g2 c1", make_core=latest_on(older))
 
 
 def test_disconnected_user_connects_again_and_fails_over():

@@ -4,14 +4,13 @@ import struct
 
 import pytest
 
-from gossipsa.core.gateway import Gateway
 from gossipsa.core.model.inputs import StopDrainRequested
 from sim.campaigns.standard import prepare_schedule
 from sim.engine.virtual_clock import SECOND_NS
 from sim.faults.schedule import parse_schedule
 from sim.judge.fates import Fate
 from sim.world.habits import Lull
-from tests.releases.earlier_cores import FourthCore
+from tests.releases.earlier_cores import latest_on
 from tests.sim.test_quiet_clients import QUIET, after, events_of, receives
 
 
@@ -53,11 +52,8 @@ def test_a_sleeper_that_just_misses_its_last_redirect_waits_for_one_retry_interv
 
 
 def test_a_session_that_ended_at_an_earlier_release_stays_ended_when_that_gateway_dies():
-    def make_core(**arguments):
-        return (FourthCore if arguments["keyring"].name == "g2" else Gateway)(**arguments)
-
     faults = "500 drain g1 +3000; 7000 terminate c1; 10000 crash g2 +9000"
-    events_of(f"g2 c1; 0 service lan; {QUIET}; {faults}", Fate.TERMINATED, make_core=make_core)
+    events_of(f"g2 c1; 0 service lan; {QUIET}; {faults}", Fate.TERMINATED, make_core=latest_on("g2"))
 
 
 def test_a_client_that_only_receives_is_protected_again_after_gossipsa_has_restarted_everywhere():

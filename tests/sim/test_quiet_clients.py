@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.core.gateway import Gateway
 from sim.addresses.service_cluster import SERVICE_NETWORK
 from sim.campaigns.standard import prepare_schedule
 from sim.engine.virtual_clock import SECOND_NS
@@ -12,7 +11,6 @@ from sim.faults.schedule import parse_schedule
 from sim.judge.fates import Fate
 from sim.judge.play import play
 from sim.scenarios.scenario import with_fates
-from tests.releases.earlier_cores import FourthCore
 
 QUIET = "0 quirk c1 host; 0 quirk c1 no-dpd"
 PHONE = "0 quirk c1 host; 0 quirk c1 android; 0 quirk c1 nat"
@@ -137,14 +135,6 @@ def test_presumption_loses_to_a_replica_with_newer_keys(lan):
         for behind in ("g2", "g3")
     ]
     assert any(each["client-presumed"] == 2 for each in events)
-
-
-def test_owner_of_an_earlier_release_is_not_presumed_dead():
-    def make_core(**arguments):
-        return (FourthCore if arguments["keyring"].name == "g1" else Gateway)(**arguments)
-
-    text = f"g2 c1; 0 service lan; {QUIET}; {SPLIT}; {REKEYS}; 5000 sleep c1 +9000"
-    assert not events_of(text, make_core=make_core)["client-presumed"]
 
 
 def test_presumption_does_not_revive_a_terminated_client(lan):

@@ -16,7 +16,7 @@ from sim.judge.play import judge, play
 from sim.scenarios.scenario import with_fates
 from sim.world.client import Client
 from sim.world.cluster import Cluster
-from tests.releases.earlier_cores import LatestCore, SixthCore
+from tests.releases.earlier_cores import latest_on
 
 PAIR = "g2 c1; 0 service lan; 0 quirk c1 host"
 PHONE, NO_DPD = "0 quirk c1 android; 0 quirk c1 nat", "0 quirk c1 no-dpd"
@@ -120,21 +120,8 @@ def test_one_lost_request_only_delays_a_silent_move():
 
 
 @pytest.mark.parametrize("older", ["g1", "g2"])
-def test_an_older_release_confirms_and_rekeys(older):
-    def make_core(**arguments):
-        return (SixthCore if arguments["keyring"].name == older else Gateway)(**arguments)
-
-    outcome = play(f"{PAIR}; 500 drain g1 +20000", 2, make_core=make_core)
-    assert not outcome.problem
-    assert notes(outcome, "client-rekeyed")
-
-
-@pytest.mark.parametrize("older", ["g1", "g2"])
 def test_a_move_to_or_from_the_latest_release_is_silent(older):
-    def make_core(**arguments):
-        return (LatestCore if arguments["keyring"].name == older else Gateway)(**arguments)
-
-    outcome = play(f"{PAIR}; 500 drain g1 +20000", 2, make_core=make_core)
+    outcome = play(f"{PAIR}; 500 drain g1 +20000", 2, make_core=latest_on(older))
     assert not outcome.problem
     assert notes(outcome, "client-moved")
     assert not notes(outcome, "move-not-silent")

@@ -14,10 +14,8 @@ from gossipsa.wire.sessions import Channel, SealError, Sessions
 from sim.campaigns.standard import draw_schedule, run_schedule
 from sim.faults.schedule import parse_schedule
 from tests.hostile.rig import Rig
-from tests.releases.earlier_cores import CoreBefore, FirstCore, FourthCore
-from tests.releases.earlier_release import NoHistoryError
+from tests.wire.test_handshakes import SECOND, carry, deliver_all
 from tests.wire.test_sessions import A, B, make_keyring, make_sessions, over_streams
-from tests.wire.test_versions import SECOND, carry, deliver_all
 
 
 def hybrid(name, boot=0):
@@ -26,7 +24,7 @@ def hybrid(name, boot=0):
 
 
 def greet(sessions, now_ns=0):
-    """Returns the hello, the hello of version 1, and the key share."""
+    """Returns the hello and the key share."""
     return sessions.seal(B, b"keys", channel=Channel.STREAM, now_ns=now_ns)
 
 
@@ -39,19 +37,18 @@ def pair():
     return {A: hybrid(A), B: hybrid(B)}
 
 
-@pytest.mark.parametrize("arriving", [each for count in (1, 2, 3) for each in permutations(range(3), count)])
+@pytest.mark.parametrize("arriving", [each for count in (1, 2) for each in permutations(range(2), count)])
 def test_nothing_is_sent_without_ml_kem_whichever_packets_arrive(pair, arriving):
     packets = greet(pair[A])
     opened = carry(pair, [packets[each] for each in arriving], passes=lambda data: len(data) <= 1280 - 48)
-    assert (opened, kinds(pair)) == (([b"keys"], {True}) if {0, 2} <= {*arriving} else ([], {None}))
+    assert (opened, kinds(pair)) == (([b"keys"], {True}) if len(arriving) == 2 else ([], {None}))
     assert b"keys" in carry(pair, greet(pair[A], SECOND), SECOND)
     assert kinds(pair, SECOND) == {True}
 
 
 @pytest.mark.parametrize("first", [A, B])
-@pytest.mark.parametrize("versions", [(1,), (1, 2)])
-def test_rollback_and_upgrade(pair, first, versions):
-    for boot, peer in enumerate((hybrid(B), make_sessions(B, boot=1, versions=versions), hybrid(B, 2))):
+def test_peer_restarts_without_ml_kem_and_with_it_again(pair, first):
+    for boot, peer in enumerate((hybrid(B), make_sessions(B, boot=1), hybrid(B, 2))):
         pair[B], now_ns = peer, boot * 10 * SECOND
         deliver_all(pair, first=first, now_ns=now_ns)
         deliver_all(pair, first=first, now_ns=now_ns + 1)
@@ -65,7 +62,7 @@ def test_tcp_completes_a_handshake_whose_large_datagrams_are_lost(pair):
 
 
 def test_welcome_is_repeated_only_for_a_longer_packet(pair):
-    hello, _, share = greet(pair[A])
+    hello, share = greet(pair[A])
     pair[B].open(hello.data, now_ns=0)
     _, (welcome,) = pair[B].open(share.data, now_ns=0)
     assert len(welcome.data) < len(share.data)
@@ -74,7 +71,7 @@ def test_welcome_is_repeated_only_for_a_longer_packet(pair):
 
 
 def test_damaged_packets_do_not_spoil_the_handshake(pair):
-    hello, _, share = greet(pair[A])
+    hello, share = greet(pair[A])
 
     def deliver(packet):
         data = packet.data
@@ -93,15 +90,15 @@ def test_replayed_hellos_do_not_displace_the_one_that_waits(pair):
     for _ in range(10):
         recorded.append(greet(pair[A])[0])
         pair[A].forget(B)
-    hello, _, share = greet(pair[A])
+    hello, share = greet(pair[A])
     assert carry(pair, [hello, *recorded, share]) == [b"keys"]
 
 
 def test_key_shares_use_up_the_limit_of_hellos(pair):
-    rig, (hello, _, share) = Rig(), greet(pair[A])
+    rig, (_, share) = Rig(), greet(pair[A])
     for _ in range(2_048):
         rig.receive(share.data)
-    assert not rig.core._introductions.admits_hello(hello.data, Channel.DATAGRAM, now_ns=rig.now_ns)
+    assert not rig.core._introductions.admits_hello(Channel.DATAGRAM, now_ns=rig.now_ns)
 
 
 def test_library_without_ml_kem_is_not_reported_as_post_quantum(pair, monkeypatch):
@@ -115,17 +112,11 @@ def test_random_faults(seed):
     assert outcome.violation is None, outcome.violation
 
 
-@pytest.mark.parametrize(
-    "earlier", [FourthCore, *(pytest.param(each, marks=pytest.mark.long) for each in (FirstCore, CoreBefore))]
-)
-def test_earlier_release_joins_and_doctor_names_it(earlier):
+def test_gateway_without_ml_kem_joins_and_doctor_names_it():
     def make_core(**arguments):
-        return (earlier if arguments["keyring"].name == "g2" else Gateway)(**arguments, is_hybrid=True)
+        return Gateway(**arguments, is_hybrid=arguments["keyring"].name != "g2")
 
-    try:
-        outcome = run_schedule(parse_schedule("g3 c2; 500 crash g1 +3000"), 2, make_core=make_core)
-    except NoHistoryError as error:
-        pytest.skip(str(error))
+    outcome = run_schedule(parse_schedule("g3 c2; 500 crash g1 +3000"), 2, make_core=make_core)
     assert outcome.violation is None, outcome.violation
     (finding,) = check_key_exchange(outcome.cluster.statuses()["g1"])
     assert "sessions with g2 are not post-quantum" in finding.cause

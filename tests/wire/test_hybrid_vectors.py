@@ -9,8 +9,8 @@ from cryptography.hazmat.primitives.asymmetric.mlkem import MLKEM768PrivateKey
 from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 from nacl.bindings import crypto_scalarmult, crypto_scalarmult_base
 
+from gossipsa.wire import handshake
 from gossipsa.wire import hybrid as _hybrid
-from gossipsa.wire import noise_handshake
 from gossipsa.wire.channel import Channel
 from gossipsa.wire.conversation import Session
 from gossipsa.wire.handshake import Greeting, Parties, key_hint
@@ -29,7 +29,7 @@ def published():
 
 def initiator():
     own = KeyPair.from_private(S_I)
-    hello = noise_handshake.make_hello(
+    hello = handshake.make_hello(
         Parties(own, crypto_scalarmult_base(S_R), PROLOGUE),
         Greeting(b"i" * 8, b"a" * 16, 2, 1, 128),
         own_hint=key_hint("mesh", "a", own.public),
@@ -41,9 +41,8 @@ def initiator():
 def test_gossipsa_reproduces_the_vectors():
     vectors, pending = published(), initiator()
     assert (pending.data, pending.key_share) == (vectors["Hello"], vectors["Key share"])
-    session = Session(pending.accept(vectors["Welcome"]), version=2, own_index=b"i" * 8, now_ns=0)
+    session = Session(pending.accept(vectors["Welcome"]), own_index=b"i" * 8, now_ns=0)
     assert session.seal(Channel.DATAGRAM, b"payload") == vectors["First datagram"]
-    assert _hybrid.offering_index(pending.ephemeral.public) == vectors["Session index for version 1"]
 
 
 class Symmetric:

@@ -8,7 +8,6 @@ from hypothesis import strategies as st
 
 from gossipsa.identifiers import Endpoint
 from gossipsa.wire.codec import encode
-from gossipsa.wire.handshake import WIRE_VERSION
 from gossipsa.wire.identity import IDENTITY_BYTES_MAX
 from gossipsa.wire.introduction import (
     ANSWER,
@@ -22,7 +21,6 @@ from gossipsa.wire.introduction import (
     ephemeral_of_notice,
     stranger_notice,
 )
-from gossipsa.wire.old_handshake import HELLO_BYTES
 from gossipsa.wire.trust import VERSION_MAX
 from tests.authorities import identity_of
 
@@ -74,14 +72,13 @@ def test_nothing_hides_in_the_padding() -> None:
 
 
 def test_answers_are_no_longer_than_what_they_answer() -> None:
-    assert STRANGER_BYTES <= HELLO_BYTES
-    assert len(stranger_notice(bytes(HELLO_BYTES))) == STRANGER_BYTES
+    shortest = bytes(43)
+    assert len(stranger_notice(shortest)) == STRANGER_BYTES <= len(shortest)
 
 
 @given(hello=st.binary(max_size=200))
 def test_notice_repeats_the_ephemeral_key_of_a_hello_and_of_nothing_else(hello: bytes) -> None:
-    # A hello of another version may have any length that holds the key.
-    if len(hello) == HELLO_BYTES or (len(hello) > 42 and hello[0] != WIRE_VERSION):
+    if len(hello) > 42:
         assert ephemeral_of_notice(stranger_notice(hello)) == hello[10:42]
     else:
         with pytest.raises(IntroductionError):

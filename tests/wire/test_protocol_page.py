@@ -35,7 +35,7 @@ def test_whoever_follows_the_page_is_understood() -> None:
     their_index, their_boot, level, number, capabilities = msgspec.msgpack.decode(answer)
     assert (their_boot, level) == (bytes(16), 2)
     assert number > 0
-    assert capabilities & 0b1111 == 0b1111
+    assert capabilities == 0b1101111111
 
     sending, receiving = state.split()
     for kind, nonce in ((3, 1), (4, 1 << 63 | 1)):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import sys
 
 import msgspec
 import pytest
@@ -29,8 +28,6 @@ from gossipsa.wire.sessions import (
 from tests.authorities import AUTHORITY, DAY_S, MESH, NOW_S, identity_of
 
 A, B = GatewayName("a"), GatewayName("b")
-VERSIONS = [(1,), (2,)]
-"""Of the handshake: the fixture `pair` has a test run with each alone."""
 KEYS = {name: GatewayKeys.from_seed(bytes([index]) * 32) for index, name in enumerate((A, B), start=1)}
 
 
@@ -54,7 +51,6 @@ def make_sessions(
     boot: int = 0,
     keys: GatewayKeys | None = None,
     keyring: Keyring | None = None,
-    versions: tuple[int, ...] = (),
 ) -> Sessions:
     keyring = keyring or make_keyring(name, keys=keys)
     stream = random.Random(f"{name}{boot}")
@@ -62,7 +58,6 @@ def make_sessions(
         keyring=keyring,
         boot=BootId(bytes([boot]) * 16),
         entropy=stream.randbytes,
-        versions=versions or VERSIONS[-1],
     )
 
 
@@ -93,9 +88,8 @@ def crossed(sessions: dict[GatewayName, Sessions]) -> None:
         waiting.extend(sessions[message.to].open(message.data, now_ns=0)[1])
 
 
-@pytest.fixture(params=VERSIONS, ids=lambda versions: f"version {versions[0]}")
-def pair(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> dict[GatewayName, Sessions]:
-    monkeypatch.setattr(sys.modules[__name__], "VERSIONS", [request.param])
+@pytest.fixture
+def pair() -> dict[GatewayName, Sessions]:
     return {A: make_sessions(A), B: make_sessions(B)}
 
 
@@ -299,7 +293,7 @@ def test_oversized_payload_and_datagram_are_refused(pair: dict[GatewayName, Sess
     with pytest.raises(MessageTooLongError):
         pair[A].seal(B, bytes(DATAGRAM_PAYLOAD_BYTES_MAX + 1), channel=Channel.DATAGRAM, now_ns=0)
     with pytest.raises(SealError, match="oversized"):
-        pair[A].open(bytes([*VERSIONS[0], 3]) + bytes(DATAGRAM_BYTES_MAX), now_ns=0)
+        pair[A].open(bytes([2, 3]) + bytes(DATAGRAM_BYTES_MAX), now_ns=0)
 
 
 @given(

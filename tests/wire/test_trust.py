@@ -176,7 +176,7 @@ def test_authority_that_the_list_does_not_trust_changes_nothing() -> None:
 def test_lists_are_bounded() -> None:
     draw = random.Random(1)
     serials = tuple(draw.randbytes(8) for _ in range(REVOKED_MAX + 1))
-    full = revoke(TRUST, AUTHORITY, serials=serials[:REVOKED_MAX], now_s=NOW_S)
+    full = revoke(TRUST, AUTHORITY, serials=serials[len(TRUST.revoked_serials) : REVOKED_MAX], now_s=NOW_S)
     assert len(decode_trust_list(encode(full)).revoked_serials) == REVOKED_MAX
     with pytest.raises(AuthorityError):
         revoke(full, AUTHORITY, serials=serials[REVOKED_MAX:], now_s=NOW_S)

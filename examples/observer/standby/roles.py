@@ -102,6 +102,10 @@ class Roles:
                 for claim in claims:
                     answer = (claim.client, claim.epoch, *takeovers.judge(sender, former, claim))
                     link.add(sender.gateway, Message.ANSWER_CLAIMS, answer)
+            case [Message.CLAIM_GROUP, number, _, _, _, _, clients, *_]:
+                # Section 12.8: as exceptions, the clients are claimed singly.
+                number, clients = read(tuple[U64, list[bytes]], [number, clients])
+                link.send(sender.gateway, Message.ANSWER_GROUP_CLAIM, number, False, clients)
             case [Message.ANSWER_CLAIMS, answers, *_]:
                 for each in read(list[ClaimAnswer], answers):
                     takeovers.hear_answer(sender, each)

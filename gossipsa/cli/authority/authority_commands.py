@@ -17,8 +17,7 @@ from gossipsa.cli.common.advice import advise
 from gossipsa.cli.setup.plan.plan_view import advise_steps
 from gossipsa.config_files.input_files import path_exists
 from gossipsa.errors import ConfigurationError
-from gossipsa.wire.authority import end_level, first_trust_list
-from gossipsa.wire.levels import OLDEST_LEVEL
+from gossipsa.wire.authority import first_trust_list
 from gossipsa.wire.signing import SIGNING_KEY_BYTES, SigningKey
 from gossipsa.wire.text_form import TextKind, to_text
 
@@ -34,7 +33,7 @@ def add_authority_commands(parser: argparse.ArgumentParser) -> None:
         "gateways, for example on your own machine. These commands need no network and no daemon. They use "
         "the files `authority.key` and `trust` in the current directory.",
         examples=[
-            ("Create a mesh", "gossipsa authority init --mesh vpn --current-protocol-only"),
+            ("Create a mesh", "gossipsa authority init --mesh vpn"),
             ("Admit a gateway", "gossipsa authority admit 'gossipsa-request:...'"),
             ("List the gateways and their expiry dates", "gossipsa authority show"),
         ],
@@ -49,7 +48,7 @@ def add_authority_commands(parser: argparse.ArgumentParser) -> None:
         ("revoke", add_revoke, "Revoke a gateway's mesh identity."),
         ("rotate", add_rotate, "Replace the authority's key with a new one."),
         ("issue", add_issue, "Sign a mesh identity, to be installed by hand."),
-        ("end-upgrade", add_end_upgrade, "Refuse version 0.1.0 and its weaker handshake from now on."),
+        ("end-upgrade", add_end_upgrade, "Forbid a retired handshake in the trust list of an old mesh."),
     ):
         command = commands.add_parser(name, help=summary, description=summary, allow_abbrev=False)
         _add_files(command, with_key=name != "show")
@@ -82,7 +81,7 @@ def _add_init(parser: argparse.ArgumentParser) -> None:
         "authority's public key. Back up the whole directory: without the key, no gateway can be added, "
         "renewed or revoked.",
         examples=[
-            ("Create a mesh", "gossipsa authority init --mesh vpn --current-protocol-only"),
+            ("Create a mesh", "gossipsa authority init --mesh vpn"),
             (
                 "Read the passphrase from a file",
                 "gossipsa authority init --mesh vpn --passphrase-file secret",
@@ -98,8 +97,7 @@ def _add_init(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--current-protocol-only",
         action="store_true",
-        help="refuse gateways that run version 0.1.0, which has a weaker handshake; recommended for every "
-        "new mesh",
+        help="has no effect: every new mesh uses only the current protocol",
     )
     parser.add_argument(
         "--if-missing", action="store_true", help="if this mesh exists here, keep it and print its public key"
@@ -119,8 +117,6 @@ def _init(options: argparse.Namespace) -> None:
     seed = os.urandom(SIGNING_KEY_BYTES)
     authority = SigningKey.from_seed(seed)
     trust = first_trust_list(options.mesh, authority)
-    if options.current_protocol_only:
-        trust = end_level(trust, authority, OLDEST_LEVEL)
     make_key(options.key, seed, options.passphrase_file, no_passphrase=options.no_passphrase)
     write_trust(options.trust, trust, new_key=options.key)
     begin_issued(options.trust)

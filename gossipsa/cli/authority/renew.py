@@ -7,7 +7,7 @@ from pathlib import Path
 
 from gossipsa.cli.command_parser import describe
 from gossipsa.cli.common.asking import add_config, add_json, ask, ask_summary, print_json
-from gossipsa.errors import ConfigurationError, GossipsaError
+from gossipsa.errors import ConfigurationError
 from gossipsa.key_files import identity_text, read_identities
 from gossipsa.plain_text import form_for, plural
 from gossipsa.wire.codec import encode
@@ -50,9 +50,8 @@ def _renew(options: argparse.Namespace) -> None:
         ask(options.config, "renew", identities=some.decode())
     names = {identity.name for identity in identities}
     away = [each["name"] for each in status["members"] if each["state"] == "failed" and each["name"] in names]
-    older = [each["name"] for each in status["members"] if each.get("level") == 1 and each["name"] in names]
     if options.json:
-        told = {"gateway": status["name"], "identities": len(identities), "away": away, "older": older}
+        told = {"gateway": status["name"], "identities": len(identities), "away": away, "older": []}
         print_json(told)
     else:
         print(f"Gave {plural(len(identities), 'identity')} to {status['name']} for distribution to the mesh.")
@@ -64,10 +63,4 @@ def _renew(options: argparse.Namespace) -> None:
                 "It gets its identity when it returns.",
                 "They get their identities when they return.",
             )
-        )
-    if older:
-        raise GossipsaError(
-            f"not renewed on {', '.join(older)}: version 0.1.0 cannot receive an identity from the "
-            "mesh. Upgrade and run this command again, or copy the identity to `gateway.identity_file` "
-            "there and restart gossipsa"
         )

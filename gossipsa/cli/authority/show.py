@@ -14,9 +14,8 @@ from gossipsa.cli.common.advice import date
 from gossipsa.cli.common.asking import add_json, print_json
 from gossipsa.cli.common.text_table import print_table
 from gossipsa.plain_text import plain
-from gossipsa.wire.levels import OLDEST_LEVEL
 from gossipsa.wire.text_form import TextKind, to_text
-from gossipsa.wire.trust import TrustList, serial_of_level
+from gossipsa.wire.trust import OLD_HANDSHAKE_SERIAL, TrustList
 
 
 def add_show(parser: argparse.ArgumentParser) -> None:
@@ -37,12 +36,9 @@ def _show(options: argparse.Namespace) -> None:
     if options.json:
         print_json(_as_json(options.trust, trust))
         return
-    older = "refused" if trust.has_ended(OLDEST_LEVEL) else "allowed (`authority end-upgrade` refuses it)"
     lines = [("Mesh", trust.mesh), ("Trust list", f"version {trust.version}")]
     lines += [("Authority", to_text(TextKind.AUTHORITY, authority)) for authority in trust.authorities]
-    lines.append(("gossipsa 0.1.0", older))
-    upgrade = serial_of_level(OLDEST_LEVEL)
-    lines += [("Revoked serial", serial.hex()) for serial in trust.revoked_serials if serial != upgrade]
+    lines += [("Revoked serial", serial.hex()) for serial in _revoked_serials(trust)]
     for entry in trust.revoked_names:
         until = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(entry.until_s))
         lines.append(("Revoked name", f"{entry.name} (identities issued up to {until})"))
@@ -73,15 +69,18 @@ def _show(options: argparse.Namespace) -> None:
         print_table(("ENROLMENT KEY", "NAMES", "MAX GATEWAYS", "EXPIRES", "STATUS"), keys)
 
 
+def _revoked_serials(trust: TrustList) -> list[bytes]:
+    return [serial for serial in trust.revoked_serials if serial != OLD_HANDSHAKE_SERIAL]
+
+
 def _as_json(file: Path, trust: TrustList) -> dict[str, object]:
-    upgrade = serial_of_level(OLDEST_LEVEL)
     now_s = int(time.time())
     return {
         "mesh": trust.mesh,
         "version": trust.version,
         "authorities": [to_text(TextKind.AUTHORITY, authority) for authority in trust.authorities],
-        "upgrade_ended": trust.has_ended(OLDEST_LEVEL),
-        "revoked_serials": [serial.hex() for serial in trust.revoked_serials if serial != upgrade],
+        "upgrade_ended": OLD_HANDSHAKE_SERIAL in trust.revoked_serials,
+        "revoked_serials": [serial.hex() for serial in _revoked_serials(trust)],
         "revoked_names": [{"name": each.name, "until": each.until_s} for each in trust.revoked_names],
         "issued": [
             {

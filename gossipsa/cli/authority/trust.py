@@ -24,10 +24,9 @@ from gossipsa.errors import GossipsaError
 from gossipsa.key_files import read_trust_list
 from gossipsa.plain_text import plural
 from gossipsa.wire.codec import encode
-from gossipsa.wire.levels import OLDEST_LEVEL
-from gossipsa.wire.trust import Refusal, TrustList, serial_of_level
+from gossipsa.wire.trust import OLD_HANDSHAKE_SERIAL, Refusal, TrustList
 
-_SPECIAL_SERIALS = {serial_of_level(OLDEST_LEVEL): "the handshake of 0.1.0"}
+_SPECIAL_SERIALS = {OLD_HANDSHAKE_SERIAL: "the retired handshake"}
 
 
 def add_trust(parser: argparse.ArgumentParser) -> None:
@@ -113,7 +112,7 @@ def _undone(current: TrustList, newer: TrustList) -> list[str]:
 
 
 class KnownIdentity(msgspec.Struct, frozen=True, kw_only=True):
-    """A mesh identity as the daemon's status reports it. Version 0.1.0 leaves `authority` empty."""
+    """A mesh identity as the daemon's status reports it. `authority` is empty if it is unknown."""
 
     authority: str = ""
     """Public key in hexadecimal."""
@@ -132,7 +131,6 @@ class KnownMember(KnownIdentity, frozen=True, kw_only=True):
 
     name: str
     state: str
-    level: int = 0
     """The gateway's protocol level; 0 if it is unknown."""
 
 
@@ -194,7 +192,7 @@ def hand_over(
     """Install a trust list, and return the effect.
 
     Args:
-        status: of the daemon that gets the list. With an older daemon, expulsions cannot be predicted.
+        status: of the daemon that gets the list.
         hand: sends the list to the daemon. Raises GossipsaError.
         dry_run: compute the effect without calling `hand`.
         force: install the list even if it expels gateways that were not revoked.
@@ -212,17 +210,6 @@ def hand_over(
             f"{plural(count, 'gateway')} ({', '.join(retired)}), whose identities are from an authority that "
             "it does not trust. First run `gossipsa authority renew` with the new authority's key, and "
             "`gossipsa renew` on one gateway. To install the list anyway, use --force"
-        )
-    older = [
-        member.name
-        for member in status.members
-        if member.state != "left" and member.level and trust.has_ended(member.level)
-    ]
-    if trust.version > known and older and not force:
-        raise ExpulsionError(
-            f"trust list version {trust.version} was not installed: it refuses gossipsa 0.1.0, "
-            f"which still runs on {', '.join(older)}. Upgrade there first. To install the list anyway, "
-            "use --force"
         )
     if not dry_run:
         hand()
@@ -248,7 +235,6 @@ def _refused(trust: TrustList, status: KnownMesh) -> Iterator[tuple[str, Refusal
         if member.state != "left"
     ]
     for name, authority, serial, issued_s in identities:
-        # An older daemon does not report identities.
         if not authority:
             continue
         if trust.takes_back(name, bytes.fromhex(serial), issued_s):

@@ -20,13 +20,12 @@ from gossipsa.cli.common.advice import advise
 from gossipsa.cli.setup.plan.plan_view import advise_steps
 from gossipsa.errors import ConfigurationError
 from gossipsa.key_files import read_identity, take_text, trust_list_text, write_file
-from gossipsa.wire.authority import add_successor, end_level, retire, revoke
+from gossipsa.wire.authority import add_successor, retire, revoke
 from gossipsa.wire.codec import encode
 from gossipsa.wire.identity import SERIAL_BYTES, EnrolledIdentity
-from gossipsa.wire.levels import OLDEST_LEVEL
 from gossipsa.wire.signing import SIGNING_KEY_BYTES, SigningKey
 from gossipsa.wire.text_form import TextKind, to_text
-from gossipsa.wire.trust import Refusal, TrustList
+from gossipsa.wire.trust import OLD_HANDSHAKE_SERIAL, Refusal, TrustList
 
 
 def add_revoke(parser: argparse.ArgumentParser) -> None:
@@ -232,9 +231,9 @@ def _without_identity(trust_file: Path, trust: TrustList) -> list[str]:
 def add_end_upgrade(parser: argparse.ArgumentParser) -> None:
     describe(
         parser,
-        "Run this when no gateway runs version 0.1.0 any more, and install the new trust list with "
-        "`gossipsa trust`. Afterwards no gateway can be downgraded to that version.",
-        examples=[("Refuse version 0.1.0 from now on", "gossipsa authority end-upgrade")],
+        "Version 0.8.0 accepts a weaker handshake unless the trust list forbids it. Later versions never "
+        "do, and new trust lists forbid it from the start. Install the new list with `gossipsa trust`.",
+        examples=[("Forbid the retired handshake", "gossipsa authority end-upgrade")],
     )
     _add_dry_run(parser)
     parser.set_defaults(command=_end_upgrade)
@@ -242,9 +241,10 @@ def add_end_upgrade(parser: argparse.ArgumentParser) -> None:
 
 def _end_upgrade(options: argparse.Namespace) -> None:
     trust = read_own_trust_list(options.trust)
-    if trust.has_ended(OLDEST_LEVEL):
-        raise ConfigurationError(f"{options.trust}: the mesh already refuses version 0.1.0")
-    _put_out(options, end_level(trust, open_key(options), OLDEST_LEVEL))
+    if OLD_HANDSHAKE_SERIAL in trust.revoked_serials:
+        print(f"{options.trust}: already forbids the retired handshake, and was left unchanged.")
+        return
+    _put_out(options, revoke(trust, open_key(options), serials=(OLD_HANDSHAKE_SERIAL,), now_s=0))
 
 
 def _add_dry_run(parser: argparse.ArgumentParser) -> None:

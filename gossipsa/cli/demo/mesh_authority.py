@@ -7,11 +7,10 @@ from pathlib import Path
 
 from gossipsa.cli.demo.client_states import Draw
 from gossipsa.key_files import trust_list_text, write_gateway_key
-from gossipsa.wire.authority import end_level, first_trust_list, issue, revoke
+from gossipsa.wire.authority import first_trust_list, issue, revoke
 from gossipsa.wire.codec import encode
 from gossipsa.wire.gateway_keys import SEED_BYTES, GatewayKeys
 from gossipsa.wire.identity import SERIAL_BYTES, make_request
-from gossipsa.wire.levels import OLDEST_LEVEL
 from gossipsa.wire.signing import SIGNING_KEY_BYTES, SigningKey
 from gossipsa.wire.text_form import TextKind, to_text
 
@@ -25,18 +24,13 @@ class MeshAuthority:
         mesh: the label of the mesh.
         draw: source of keys.
         days: how long the mesh identities are valid.
-        current_protocol_only: refuse the handshake of version 0.1.0.
     """
 
-    def __init__(
-        self, mesh: str, draw: Draw, *, days: int = 365, current_protocol_only: bool = False
-    ) -> None:
+    def __init__(self, mesh: str, draw: Draw, *, days: int = 365) -> None:
         self._days = days
         self._draw = draw
         self._key = SigningKey.from_seed(draw(SIGNING_KEY_BYTES))
         self._trust = first_trust_list(mesh, self._key)
-        if current_protocol_only:
-            self._trust = end_level(self._trust, self._key, OLDEST_LEVEL)
 
     def write_trust(self, file: Path) -> None:
         file.write_bytes(trust_list_text(encode(self._trust)))

@@ -77,7 +77,7 @@ class LoopbackAddresses:
 
 def write_new_mesh(directory: Path, *, count: int, addresses: GatewayAddresses) -> tuple[GatewayFiles, ...]:
     """Like `write_mesh`, but set up as an operator would set up a new mesh, so that it causes no warnings."""
-    authority = MeshAuthority("demo", os.urandom, current_protocol_only=True)
+    authority = MeshAuthority("demo", os.urandom)
     return write_mesh(directory, count=count, addresses=addresses, draw=os.urandom, authority=authority)
 
 

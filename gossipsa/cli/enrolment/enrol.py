@@ -39,8 +39,7 @@ def add_enrol(parser: argparse.ArgumentParser) -> None:
     describe(
         parser,
         "Does the work of `init`, `authority admit` and `join` without the authority and without prompts. "
-        "The enrolment key is not stored. All gateways of the mesh must run version 0.3.0 or later. See "
-        "examples/ansible/README.md.",
+        "The enrolment key is not stored. See examples/ansible/README.md.",
         "You can repeat the command: a gateway that has a valid mesh identity keeps it, even if the key has "
         "expired. A newer key renews an identity that came from an enrolment key.",
         examples=[("Join with a key from a file", "sudo gossipsa enrol /run/enrolment.key --site ams1")],

@@ -55,8 +55,8 @@ Read = TypeVar("Read")
 _WAIT_S = 30.0
 _POLL_S = 0.2
 _ENROLMENT_CAUSES = (
-    ". The gateways also refuse an enrolment key that is revoked or used up, and any such key before version "
-    "0.3.0: look for `identity-refused` in their logs"
+    ". The gateways also refuse an enrolment key that is revoked or used up: look for "
+    "`identity-refused` in their logs"
 )
 
 

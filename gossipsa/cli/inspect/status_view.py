@@ -14,7 +14,6 @@ from gossipsa.daemon.health.summary import Health, assess
 from gossipsa.daemon.health.terminal_view import render_health
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import ClientStatus, GatewayStatus, MemberStatus
-from gossipsa.wire.levels import LEVEL
 
 CLIENTS_SHOWN = 50
 _EMPTY = "-"
@@ -151,7 +150,7 @@ def state_of(member: MemberStatus) -> list[str]:
         remarks.append("charon down")
     if member.failed_checks:
         remarks.append("failed check")
-    if 0 < member.level < LEVEL:
+    if member.is_older:
         remarks.append("older release")
     remarks += [f"no {way}" for way in member.closed]
     return remarks

@@ -24,11 +24,10 @@ from gossipsa.config_files.input_files import path_exists
 from gossipsa.daemon.config import Configuration
 from gossipsa.errors import ConfigurationError
 from gossipsa.key_files import STANDARD_INPUT, write_private_file
-from gossipsa.wire.authority import add_successor, end_level, first_trust_list, issue
+from gossipsa.wire.authority import add_successor, first_trust_list, issue
 from gossipsa.wire.enrolment import Invitation
 from gossipsa.wire.identity import SERIAL_BYTES, IdentityRequest, MeshIdentity, make_request
 from gossipsa.wire.keyring import Keyring
-from gossipsa.wire.levels import OLDEST_LEVEL
 from gossipsa.wire.signing import SIGNING_KEY_BYTES, SigningKey
 from gossipsa.wire.trust import TrustList
 
@@ -50,7 +49,7 @@ def create_mesh(configuration: Configuration, labels: Labels, recovery_file: Pat
     """Create both keys, hand the recovery key to the operator, and admit this gateway."""
     own_seed, recovery_seed = os.urandom(SIGNING_KEY_BYTES), os.urandom(SIGNING_KEY_BYTES)
     own = SigningKey.from_seed(own_seed)
-    trust = end_level(first_trust_list(f"vpn-{own.public[:2].hex()}", own), own, OLDEST_LEVEL)
+    trust = first_trust_list(f"vpn-{own.public[:2].hex()}", own)
     trust = add_successor(trust, own, SigningKey.from_seed(recovery_seed).public)
     identity = sign(trust, own, make_request(gateway_keys(configuration, trust)), labels, int(time.time()))
     # First, so that an interruption cannot leave a mesh whose recovery key the operator never got.

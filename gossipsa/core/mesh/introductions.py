@@ -21,7 +21,6 @@ from gossipsa.core.swim.token_bucket import TokenBucket
 from gossipsa.identifiers import Endpoint, GatewayName
 from gossipsa.status import RefusalStatus
 from gossipsa.wire.codec import encode
-from gossipsa.wire.greetings import HANDSHAKES
 from gossipsa.wire.introduction import (
     ANSWER,
     INTRODUCTION,
@@ -116,14 +115,9 @@ class Introductions:
             Channel.DATAGRAM: TokenBucket(per_second=_ANSWERS_PER_SECOND, burst=_ANSWERS_BURST),
             Channel.STREAM: TokenBucket(per_second=_STREAM_ANSWERS_PER_SECOND, burst=_STREAM_ANSWERS_BURST),
         }
-        # A gateway sends a hello in each handshake version, so each version has its own limit.
         self._hellos = {
-            (channel, version): TokenBucket(per_second=per_second, burst=burst)
-            for channel, per_second, burst in (
-                (Channel.DATAGRAM, _HELLOS_PER_SECOND, _HELLOS_BURST),
-                (Channel.STREAM, _STREAM_HELLOS_PER_SECOND, _STREAM_HELLOS_BURST),
-            )
-            for version in HANDSHAKES
+            Channel.DATAGRAM: TokenBucket(per_second=_HELLOS_PER_SECOND, burst=_HELLOS_BURST),
+            Channel.STREAM: TokenBucket(per_second=_STREAM_HELLOS_PER_SECOND, burst=_STREAM_HELLOS_BURST),
         }
 
     def move_to(self, own: Endpoint) -> None:
@@ -223,7 +217,7 @@ class Introductions:
             raise IntroductionError("the introduction is not signed by the gateway that it names")
         there = introduction.endpoint if source is None else source
         self._note(met, there, met.refusal, refuses_us=False, now_ns=now_ns)
-        # A newer trust list may end the refusal, and level 1 would not pass it on after an unreadable answer.
+        # The sender's newer trust list may end the refusal.
         refusal = code_of(met.refusal) if introduction.trust_version <= self._keyring.trust.version else 0
         # Answer even if the sender's authority is unknown here, since the sender may have a newer trust list
         # to pass on. Send only one packet in reply: the trust list or the answer, in turns.
@@ -273,9 +267,9 @@ class Introductions:
             outcome = RefusalStatus(gateway=name, address=str(there), reason=reason, refuses_us=refuses_us)
             self.refusals.note(outcome, now_ns=now_ns)
 
-    def admits_hello(self, hello: bytes, channel: Channel, *, now_ns: int) -> bool:
+    def admits_hello(self, channel: Channel, *, now_ns: int) -> bool:
         """Return True if the rate limit allows another handshake hello to be processed."""
-        return bool(self._hellos[channel, hello[0]].take(1, now_ns))
+        return bool(self._hellos[channel].take(1, now_ns))
 
     def answer_stranger(self, hello: bytes, source: Endpoint, *, now_ns: int) -> None:
         """Answer the hello of an unknown gateway with a notice that asks it to introduce itself.

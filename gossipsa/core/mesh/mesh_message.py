@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, ClassVar
+from typing import Annotated
 
 from msgspec import Meta
 
@@ -15,8 +15,7 @@ from gossipsa.wire.codec import Decoder, Value
 from gossipsa.wire.trust import TRUST_LIST_BYTES_MAX, VERSION_MAX
 
 PROTOCOL_VERSION = 1
-"""The version in `GatewayMetadata`. It must stay 1, because the first release does not replicate to gateways
-with another value. Features are negotiated in the handshake: see `wire.levels`."""
+"""The version in `GatewayMetadata`. No gateway acts on it: see `wire.capabilities`."""
 _CHECKS_MAX = 65_535
 
 
@@ -32,8 +31,6 @@ class GatewayMetadata(Value, frozen=True):
     Its site and zone are in its mesh identity.
     """
 
-    FIELDS_AT: ClassVar[dict[int, int]] = {1: 5}
-
     protocol_version: int
     capacity: int
     """The gateway's weight as a replica. With 0 it holds no copies."""
@@ -44,8 +41,7 @@ class GatewayMetadata(Value, frozen=True):
     records: int = 0
     """Roughly how many copies it holds. Updated when the number changes by an eighth."""
     failed_checks: Annotated[int, Meta(ge=0, le=_CHECKS_MAX)] = 0
-    """How many of its `[track]` checks have failed. This field and all later ones are omitted if all are 0 or
-    false, or if a live gateway is at level 1."""
+    """How many of its `[track]` checks have failed."""
     failing_checks: Annotated[int, Meta(ge=0, le=_CHECKS_MAX)] = 0
     """How many more checks are failing, were failing a moment ago, or have no result yet."""
     ike_daemon_down: bool = False

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-from functools import partial
 
 from gossipsa.core.mesh.contacts import Contacts
 from gossipsa.core.mesh.introductions import Introductions
@@ -22,7 +21,6 @@ from gossipsa.wire.handshake import is_handshake, is_hello
 from gossipsa.wire.hybrid import is_key_share
 from gossipsa.wire.introduction import INTRODUCTION_BYTES, IntroductionError, trust_datagram
 from gossipsa.wire.keyring import Keyring
-from gossipsa.wire.levels import NotAtLevelError
 from gossipsa.wire.sessions import (
     STRANGER_REASON,
     Channel,
@@ -56,9 +54,7 @@ class MeshPort:
         self._mesh = mesh
         self._outbox = outbox
         self._is_silent = False
-        mesh.learn_levels(sessions.level)
         self._skipped = RareReport("messages-skipped", outbox)
-        self._withheld = RareReport("message-withheld", outbox)
 
     @property
     def is_silent(self) -> bool:
@@ -72,6 +68,10 @@ class MeshPort:
     def is_hybrid(self, name: GatewayName, *, now_ns: int) -> bool | None:
         """Return whether the session with a gateway used ML-KEM; None if there is no session."""
         return self._sessions.is_hybrid(name, now_ns=now_ns)
+
+    def is_older(self, name: GatewayName, *, now_ns: int) -> bool:
+        """True if a gateway lacks a procedure of this release."""
+        return self._sessions.is_older(name, now_ns=now_ns)
 
     def fall_silent(self) -> None:
         self._introductions.stop()
@@ -92,7 +92,7 @@ class MeshPort:
         try:
             # A key share counts as a hello, so that ML-KEM adds nothing to the cost of a flood.
             is_limited = is_hello(data) or is_key_share(data)
-            if is_limited and not self._introductions.admits_hello(data, channel, now_ns=now_ns):
+            if is_limited and not self._introductions.admits_hello(channel, now_ns=now_ns):
                 raise SealError("too many hellos")
             opened, answers = self._sessions.open(data, channel=channel, now_ns=now_ns)
         except SealError as error:
@@ -132,11 +132,7 @@ class MeshPort:
                 self._introductions.call(endpoint, now_ns=now_ns)
             return
         try:
-            payload = partial(write_message, message)
-            outgoing = self._sessions.seal(to, payload, channel=channel, now_ns=now_ns)
-        except NotAtLevelError as error:
-            self._withheld.count(to, 1, detail=str(error), now_ns=now_ns)
-            return
+            outgoing = self._sessions.seal(to, write_message(message), channel=channel, now_ns=now_ns)
         except MessageTooLongError as error:
             self._outbox.report("message-too-long", gateway=to, detail=str(error))
             return
@@ -184,7 +180,6 @@ class MeshPort:
         self._sessions.forget(name)
         self._contacts.forget(name)
         self._skipped.forget(name)
-        self._withheld.forget(name)
         self._outbox.do(CloseStream(to=name))
 
     def forget_boot(self, name: GatewayName, boot: BootId) -> None:

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from gossipsa.core.mesh.mesh_message import METADATA_DECODER, GatewayMetadata
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.placement import Candidate
 from gossipsa.core.swim.messages import MemberState
 from gossipsa.core.swim.outputs import Way
@@ -13,7 +10,6 @@ from gossipsa.core.swim.swim import Swim
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 from gossipsa.wire.codec import MessageDecodeError
 from gossipsa.wire.keyring import Keyring
-from gossipsa.wire.levels import LEVEL
 
 _METADATA_MAX = 2_048
 """The size of the metadata cache: more than the number of members at any one time."""
@@ -28,18 +24,9 @@ class MeshView:
         self._swim = swim
         self._keyring = keyring
         self._metadata: dict[GatewayName, tuple[bytes, GatewayMetadata | None]] = {}
-        self._level_of: Callable[[GatewayName], int] = Unwired("MeshView.level_of", LEVEL)
         self.drains_for_faults = 0
         """While failed checks drain this gateway, their number; otherwise 0."""
         self.failed_drills: frozenset[GatewayName] = frozenset()
-
-    def learn_levels(self, level_of: Callable[[GatewayName], int]) -> None:
-        """Set the source of gateways' protocol levels, which are learned in handshakes."""
-        self._level_of = level_of
-
-    def level(self, name: GatewayName) -> int:
-        """Return a gateway's protocol level (see `wire.levels`). Before a handshake, assume our own."""
-        return self._level_of(name)
 
     def is_alive(self, name: GatewayName) -> bool:
         return self._swim.state(name) is MemberState.ALIVE

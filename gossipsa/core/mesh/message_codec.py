@@ -1,4 +1,4 @@
-"""Encodes and decodes mesh messages across releases, leaving out what the older side does not know."""
+"""Encodes and decodes mesh messages, skipping those that a later release has added."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ from msgspec import Meta
 from gossipsa.core.mesh.mesh_message import MESSAGE_DECODER, Gossip, MeshMessage
 from gossipsa.core.swim.messages import MESSAGES_MAX, Message
 from gossipsa.wire.codec import Decoder, MessageDecodeError, encode
-from gossipsa.wire.levels import LEVEL, encode_at, exists_at
 
 
 class _AnyMessage(msgspec.Struct, frozen=True, array_like=True):
@@ -41,18 +40,9 @@ _KINDS = frozenset(kind.__struct_config__.tag for kind in get_args(MeshMessage))
 _SWIM_KINDS = frozenset(kind.__struct_config__.tag for kind in get_args(Message))
 
 
-def write_message(message: MeshMessage, level: int) -> bytes:
-    """Encode a message for a gateway of this protocol level.
-
-    Raises:
-        NotAtLevelError: the message cannot be expressed at that level.
-    """
-    if level >= LEVEL:
-        return encode(message)
-    if isinstance(message, Gossip):
-        known = tuple(part for part in message.packet.messages if exists_at(type(part), level))
-        message = Gossip(packet=msgspec.structs.replace(message.packet, messages=known))
-    return encode_at(message, level)
+def write_message(message: MeshMessage) -> bytes:
+    """Encode a message as the payload of one packet."""
+    return encode(message)
 
 
 def read_message(payload: bytes) -> tuple[MeshMessage | None, int]:

@@ -6,7 +6,7 @@ from gossipsa.core.mesh.mesh_message import PROTOCOL_VERSION, GatewayMetadata
 from gossipsa.core.model.inputs import FaultsFound
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.identifiers import IpAddress
-from gossipsa.wire.levels import LEVEL, OLDEST_LEVEL, encode_at
+from gossipsa.wire.codec import encode
 
 _RECORDS_UNTOLD_MAX = 64
 _RECORDS_UNTOLD_A_GATEWAY = 4
@@ -26,7 +26,7 @@ class OwnMetadata:
     def encoded(self) -> bytes:
         """Return the metadata as it is carried in this gateway's membership entry."""
         failed, failing = self._checks
-        return encode_at(
+        return encode(
             GatewayMetadata(
                 protocol_version=PROTOCOL_VERSION,
                 capacity=self._settings.capacity,
@@ -38,8 +38,7 @@ class OwnMetadata:
                 ike_daemon_down=self._faults.ike_daemon_down,
                 has_unserved=self._faults.has_unserved,
                 uplink_down=self._faults.uplink_down,
-            ),
-            LEVEL if failed or failing or self._faults != FaultsFound() else OLDEST_LEVEL,
+            )
         )
 
     def drain(self, *, draining: bool) -> bool:

@@ -23,11 +23,11 @@ class RareReport:
         self._outbox = outbox
         self._untold: dict[GatewayName, _Untold] = {}
 
-    def count(self, gateway: GatewayName, times: int, *, detail: str = "", now_ns: int) -> None:
+    def count(self, gateway: GatewayName, times: int, *, now_ns: int) -> None:
         untold = self._untold.setdefault(gateway, _Untold())
         untold.count += times
         if now_ns >= untold.due_ns:
-            self._outbox.report(self._event, gateway=gateway, detail=detail, count=untold.count)
+            self._outbox.report(self._event, gateway=gateway, count=untold.count)
             untold.count, untold.due_ns = 0, now_ns + _INTERVAL_NS
 
     def forget(self, gateway: GatewayName) -> None:

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from random import Random
-from typing import Annotated, ClassVar
+from typing import Annotated
 
 from msgspec import Meta
 
@@ -40,8 +40,6 @@ _SENDERS_MAX = 1_024
 
 class PassIdentities(Value, frozen=True, tag=42):
     """Distributes renewed mesh identities, which may include the receiver's own."""
-
-    NEW_AT: ClassVar[int] = 2
 
     identities: Annotated[
         tuple[Annotated[bytes, Meta(max_length=IDENTITY_BYTES_MAX)], ...], Meta(max_length=IDENTITIES_MAX)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import Annotated, ClassVar
+from typing import Annotated
 
 from msgspec import Meta
 
@@ -11,7 +11,7 @@ from gossipsa.identifiers import U16, U32, Epoch, GatewayInstance, IpAddress, Se
 from gossipsa.wire.codec import Value
 
 ADDRESSES_MAX = 64
-"""The maximum length of each list in `TellAddresses` that versions up to 0.6.0 read."""
+"""The maximum length of each list in `TellAddresses`."""
 _INHERITED_MAX = 16_384
 TAKERS_MAX = 16
 
@@ -107,8 +107,6 @@ class GroupReport(Value, frozen=True):
 class TellAddresses(Value, frozen=True, tag=70, omit_defaults=True):
     """The sender's complete state of service addresses. It replaces the previous message."""
 
-    NEW_AT: ClassVar[int] = 2
-
     held: Annotated[tuple[AddressClaim, ...], Meta(max_length=ADDRESSES_MAX)]
     homes: Annotated[tuple[IpAddress, ...], Meta(max_length=ADDRESSES_MAX)]
     """The addresses whose home gateway is the sender (`[addresses] own`)."""
@@ -125,8 +123,6 @@ class TellAddresses(Value, frozen=True, tag=70, omit_defaults=True):
 class AskForAddress(Value, frozen=True, tag=71):
     """Standby to the other standbys: liveness probes to this address and its holder are unanswered. Asks for
     their consent to take the address."""
-
-    NEW_AT: ClassVar[int] = 2
 
     address: IpAddress
     epoch: Epoch
@@ -149,8 +145,6 @@ class AddressVerdict(IntEnum):
 class AnswerForAddress(Value, frozen=True, tag=72):
     """Response to `AskForAddress`."""
 
-    NEW_AT: ClassVar[int] = 2
-
     address: IpAddress
     epoch: Epoch
     """The epoch in the request."""
@@ -162,16 +156,12 @@ class AnswerForAddress(Value, frozen=True, tag=72):
 class GiveUpAddress(Value, frozen=True, tag=73):
     """Standby to the other standbys: the sender failed to take the address, so the next standby may try."""
 
-    NEW_AT: ClassVar[int] = 2
-
     address: IpAddress
     epoch: Epoch
 
 
 class PassAddress(Value, frozen=True, tag=74):
     """Holder to a standby: the sender has released the address and its clients. The receiver takes them."""
-
-    NEW_AT: ClassVar[int] = 2
 
     address: IpAddress
     epoch: Epoch
@@ -180,8 +170,6 @@ class PassAddress(Value, frozen=True, tag=74):
 
 class ReportProbes(Value, frozen=True, tag=124):
     """Prober to holder: what the probes of an address cannot show, or could show only in a forgeable way."""
-
-    NEW_AT: ClassVar[int] = 2
 
     address: IpAddress
     epoch: Epoch

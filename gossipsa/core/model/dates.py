@@ -7,7 +7,7 @@ younger, and never older.
 
 from __future__ import annotations
 
-from typing import Annotated, ClassVar
+from typing import Annotated
 
 from msgspec import Meta
 
@@ -50,8 +50,6 @@ class ClockReading(Value, frozen=True):
 
 class TellClocks(Value, frozen=True, tag=123):
     """Precedes messages with records: what the clocks of their dates show now."""
-
-    NEW_AT: ClassVar[int] = 2
 
     readings: Annotated[tuple[ClockReading, ...], Meta(max_length=CLOCKS_MAX)]
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import Annotated, ClassVar
+from typing import Annotated
 
 from msgspec import Meta
 
@@ -70,17 +70,13 @@ class DatedEnd(Value, frozen=True):
 class EndSessions(Value, frozen=True, tag=106):
     """To any gateway: these sessions have ended. Sent again whenever the receiver mentions one of them."""
 
-    NEW_AT: ClassVar[int] = 2
-
     ends: Annotated[tuple[SessionEnd, ...], ListLength]
     dated: Annotated[tuple[DatedEnd, ...], ListLength] = ()
-    """Versions up to 0.7.0 ignore this field."""
+    """When the terminations among these sessions happened."""
 
 
 class HandOverEnd(Value, frozen=True, tag=107):
     """To the new holder of a service address: send this ended session's client the DELETE from there."""
-
-    NEW_AT: ClassVar[int] = 2
 
     end: SessionEnd
     record: ClientRecord

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import Annotated, ClassVar
+from typing import Annotated
 
 from msgspec import Meta
 
@@ -73,8 +73,6 @@ class AnswerClaims(Value, frozen=True, tag=7):
 class ClaimGroup(Value, frozen=True, tag=102):
     """Standby to the other replicas: one claim for many clients, under the epoch that follows `base`."""
 
-    NEW_AT: ClassVar[int] = 2
-
     number: U64
     """Identifies this message in `AnswerGroupClaim`."""
     owner: SentName
@@ -89,8 +87,6 @@ class ClaimGroup(Value, frozen=True, tag=102):
 
 class AnswerGroupClaim(Value, frozen=True, tag=103):
     """Response to `ClaimGroup`."""
-
-    NEW_AT: ClassVar[int] = 2
 
     number: U64
     is_owner_alive: bool
@@ -108,9 +104,6 @@ class EndClaims(Value, frozen=True, tag=8):
 
 class Ownership(Value, frozen=True):
     """The owner of a client, and the epoch of that ownership."""
-
-    FIELDS_AT: ClassVar[dict[int, int]] = {1: 5}
-    HINTS: ClassVar[tuple[str, ...]] = ("ike_sa", "presumed", "is_unproven")
 
     client: SentClient
     owner: SentName
@@ -170,8 +163,6 @@ class AcknowledgeOwnership(Value, frozen=True, tag=10):
 class CorrectPresumption(Value, frozen=True, tag=110):
     """To a presumed owner, instead of an acknowledgement: its copy is stale."""
 
-    NEW_AT: ClassVar[int] = 2
-
     client: SentClient
     epoch: Epoch
     """The epoch of the presumed ownership."""
@@ -181,8 +172,6 @@ class CorrectPresumption(Value, frozen=True, tag=110):
 
 class EntrustRecord(Value, frozen=True, tag=111):
     """Standby to any gateway: keep this record of a client without an owner, and try to take it over."""
-
-    NEW_AT: ClassVar[int] = 2
 
     record: ClientRecord
     """Its replicas are the instances that have it now, including the receiver."""
@@ -257,8 +246,6 @@ class TellOfCalls(Value, frozen=True, tag=34):
 class RelayRequest(Value, frozen=True, tag=101):
     """To the replicas of a client without an owner: an IKE request that came from a new address."""
 
-    NEW_AT: ClassVar[int] = 2
-
     source: Endpoint
     data: Annotated[bytes, Meta(max_length=RELAYED_BYTES_MAX)]
     """The message without the non-ESP marker. The sender need not have authenticated it."""
@@ -267,16 +254,12 @@ class RelayRequest(Value, frozen=True, tag=101):
 class AskImports(Value, frozen=True, tag=104):
     """Former owner to the gateways that may have its clients: has your IKE daemon imported them?"""
 
-    NEW_AT: ClassVar[int] = 2
-
     versions: Annotated[tuple[RecordVersion, ...], ListLength]
     """The sender's last version of each record."""
 
 
 class TellImports(Value, frozen=True, tag=105):
     """The answer to `AskImports`. It repeats the versions asked about, except for moves in progress."""
-
-    NEW_AT: ClassVar[int] = 2
 
     imported: Annotated[tuple[RecordVersion, ...], ListLength]
     """The sender owns these clients under a higher epoch, and its IKE daemon answers them."""

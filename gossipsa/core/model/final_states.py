@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, ClassVar
+from typing import Annotated
 
 from msgspec import Meta
 
@@ -41,14 +41,10 @@ class FinalState(Value, frozen=True):
 class TellFinalStates(Value, frozen=True, tag=121):
     """Owner to the gateway to which it has passed an address, ahead of the clients' `ReleaseRecords`."""
 
-    NEW_AT: ClassVar[int] = 2
-
     states: Annotated[tuple[FinalState, ...], ListLength]
 
 
 class AskForReleases(Value, frozen=True, tag=122):
     """New holder of an address to the former one: these clients await a response, so release them first."""
-
-    NEW_AT: ClassVar[int] = 2
 
     clients: Annotated[tuple[SentClient, ...], ListLength]

@@ -11,7 +11,7 @@ For ICMP, the identifier takes the place of the source port, and type and code t
 
 from __future__ import annotations
 
-from typing import Annotated, ClassVar
+from typing import Annotated
 
 from msgspec import Meta
 
@@ -85,8 +85,6 @@ class FlowUpdate(Value, frozen=True):
 class UpdateFlows(Value, frozen=True, tag=112):
     """Owner to replica: changes to clients' connection tracking entries. Only one is in flight at a time."""
 
-    NEW_AT: ClassVar[int] = 2
-
     number: U64
     """Identifies this message in `AcknowledgeFlows`."""
     updates: Annotated[tuple[FlowUpdate, ...], Meta(max_length=FLOWS_A_MESSAGE_MAX)]
@@ -94,8 +92,6 @@ class UpdateFlows(Value, frozen=True, tag=112):
 
 class AcknowledgeFlows(Value, frozen=True, tag=113):
     """Replica to owner: the `UpdateFlows` message with this number was processed."""
-
-    NEW_AT: ClassVar[int] = 2
 
     number: U64
     incomplete: Annotated[tuple[SentClient, ...], Meta(max_length=FLOWS_A_MESSAGE_MAX)] = ()

@@ -5,7 +5,7 @@ The core encrypts and relays them, and reads neither topic, number nor body. Ans
 
 from __future__ import annotations
 
-from typing import Annotated, ClassVar
+from typing import Annotated
 
 from msgspec import Meta
 
@@ -20,8 +20,6 @@ _NO_BODY = Secret()
 
 class AskGateway(Value, frozen=True, tag=80):
     """Forwards an operator's query to another gateway. An unknown topic gets a response that says so."""
-
-    NEW_AT: ClassVar[int] = 2
 
     number: U64
     """Identifies the query. The response repeats it."""
@@ -52,8 +50,6 @@ class AskGateway(Value, frozen=True, tag=80):
 
 class AnswerGateway(Value, frozen=True, tag=81):
     """Response to `AskGateway`."""
-
-    NEW_AT: ClassVar[int] = 2
 
     number: U64
     answer: Annotated[bytes, Meta(max_length=ANSWER_BYTES_MAX)]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Annotated, ClassVar
+from typing import Annotated
 
 import msgspec
 from msgspec import Meta
@@ -74,9 +74,6 @@ class KeyNumbers(Value, frozen=True):
 class ClientRecord(Value, frozen=True):
     """The state of one client that its owner replicates."""
 
-    FIELDS_AT: ClassVar[dict[int, int]] = {1: 13}
-    HINTS: ClassVar[tuple[str, ...]] = ("route_offset", "attachments", "presumed", "dates", "spoiled")
-
     client: SentClient
     owner: SentName
     epoch: Epoch
@@ -104,11 +101,11 @@ class ClientRecord(Value, frozen=True):
     route_offset: Annotated[int, Meta(ge=0, le=ROUTE_OFFSET_MAX)] = 0
     """Added to the epoch's counter, so that the client's routes win over those of its earlier connection."""
     attachments: Attachments = ()
-    """Values of applications and of gossipsa itself. Versions 0.1.0 and 0.2.0 discard them."""
+    """Values of applications and of gossipsa itself."""
     presumed: Presumption | None = None
     """Set while the client has not confirmed this owner, which serves it because it holds its address."""
     dates: SaDates | None = None
-    """When the SAs were negotiated. Versions up to 0.7.0 discard this field and the next."""
+    """When the SAs were negotiated."""
     spoiled: Annotated[tuple[U32, ...], Meta(max_length=CHILDREN_MAX)] = ()
     """Outbound SPIs under which nothing may be sent: the key has expired, or its counter was set back."""
 

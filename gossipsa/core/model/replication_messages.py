@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Annotated, ClassVar, TypeVar
+from typing import Annotated, TypeVar
 
 from msgspec import Meta
 
@@ -79,8 +79,6 @@ class LaneShare(Value, frozen=True):
 
 class ShareLanes(Value, frozen=True, tag=100):
     """Passes lanes between two instances, in either direction. It is never retransmitted."""
-
-    NEW_AT: ClassVar[int] = 2
 
     to: SentBoot
     """The recipient's instance ID. Any other instance ignores the message."""
@@ -181,8 +179,6 @@ class TellVerdicts(Value, frozen=True, tag=60):
     A copy for which no verdict was reported counts as protection.
     """
 
-    NEW_AT: ClassVar[int] = 2
-
     number: U64
     """Identifies this message in `AcknowledgeVerdicts`."""
     verdicts: Annotated[tuple[EligibilityVerdict, ...], ListLength]
@@ -193,8 +189,6 @@ class TellVerdicts(Value, frozen=True, tag=60):
 
 class AcknowledgeVerdicts(Value, frozen=True, tag=61):
     """Owner to replica: the `TellVerdicts` message with this number was applied."""
-
-    NEW_AT: ClassVar[int] = 2
 
     number: U64
 

@@ -277,7 +277,7 @@ class GatewaySettings(msgspec.Struct, frozen=True, kw_only=True):
     takeover: TakeoverSettings = TakeoverSettings()
     addresses: AddressSettings = AddressSettings()
     shares_lanes: bool = True
-    """Not in the configuration file. The simulator turns it off for gateways like those of older releases."""
+    """Not in the configuration file. The simulator turns it off to make lanes scarce."""
 
     def __post_init__(self) -> None:
         check_range("capacity", self.capacity, 0, 1_000_000)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, ClassVar
+from typing import Annotated
 
 from msgspec import Meta
 
@@ -22,13 +22,9 @@ class AskForTicketKey(Value, frozen=True, tag=90):
     Repeated until answered, and again within an hour.
     """
 
-    NEW_AT: ClassVar[int] = 2
-
 
 class GiveTicketKey(Value, frozen=True, tag=91):
     """Response to `AskForTicketKey`. The key is valid only for the instance that requested it."""
-
-    NEW_AT: ClassVar[int] = 2
 
     key: TicketKey
     lifetime_s: U32
@@ -53,14 +49,10 @@ class TellOfFound(Value, frozen=True, tag=92):
     """Owner to all gateways, in a mesh without replicas: clients that the sender found in its IKE daemon
     after a restart. The receiver checks whether it has one of them too. Repeated until acknowledged."""
 
-    NEW_AT: ClassVar[int] = 2
-
     clients: Annotated[tuple[TicketClient, ...], ListLength]
 
 
 class AcknowledgeFound(Value, frozen=True, tag=93):
     """Response to `TellOfFound`."""
-
-    NEW_AT: ClassVar[int] = 2
 
     clients: Annotated[tuple[SentClient, ...], ListLength]

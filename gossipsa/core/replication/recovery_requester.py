@@ -129,11 +129,7 @@ class RecoveryRequester:
                 continue
             self._keepers.setdefault(record.client, {})[sender] = None
             known = self._records.get(record.client)
-            # An older release returns the same version without its attachments.
-            if known is None or (known.version, len(known.attachments)) < (
-                record.version,
-                len(record.attachments),
-            ):
+            if known is None or known.version < record.version:
                 self._records[record.client] = record
         if message.last:
             self._request_next_page(sender, message.following, now_ns)

@@ -6,20 +6,12 @@ client keeps its copy, so that it notices when it becomes eligible and can retur
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
-from gossipsa.core.model.record import ClientRecord
-from gossipsa.core.model.replication_messages import TellVerdicts
 from gossipsa.core.model.shards import NOWHERE, ShardMap
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
-from gossipsa.ipsec.security_association import IpsecMode
-from gossipsa.wire.levels import LEVEL, fits
-
-_TOO_OLD = IneligibleReason.OLDER_RELEASE.because(
-    "the standby's gossipsa version cannot serve this client; upgrade the standby"
-)
 
 
 class Refusals:
@@ -27,16 +19,14 @@ class Refusals:
 
     Args:
         copies: the number of replicas wanted per client.
-        level_of: returns a gateway's protocol level.
     """
 
-    def __init__(self, *, copies: int, level_of: Callable[[GatewayName], int]) -> None:
+    def __init__(self, *, copies: int) -> None:
         self._copies = copies
-        self._level_of = level_of
         self._clients: dict[ClientId, OwnedRecord] = {}
         """Clients with at least one refusal."""
-        self._refusers: dict[GatewayInstance, int] = {}
-        """Gateways that refused a client, with their protocol level at that time."""
+        self._refusers: dict[GatewayInstance, None] = {}
+        """Gateways that refused a client."""
         self._capabilities_changed: dict[GatewayInstance, None] = {}
         """Gateways whose capabilities changed. Refused clients without a copy there may be tried again."""
         self._live_holders: frozenset[GatewayInstance] = frozenset()
@@ -50,7 +40,7 @@ class Refusals:
         refusals = {each: why for each, why in owned.refusals.items() if each != holder}
         if reason:
             refusals[holder] = reason
-            self._refusers[holder] = self._level_of(holder.gateway)
+            self._refusers[holder] = None
         owned.refusals = refusals
         if refusals:
             self._clients[owned.record.client] = owned
@@ -76,11 +66,7 @@ class Refusals:
         before, self._reserves = self._reserves, reserves
         if not self._clients:
             return ()
-        renewed = [
-            holder
-            for holder, level in self._refusers.items()
-            if self._has_restarted(holder) or self._level_of(holder.gateway) != level
-        ]
+        renewed = list(filter(self._has_restarted, self._refusers))
         for holder in renewed:
             del self._refusers[holder]
         if not renewed and reserves == before:
@@ -96,11 +82,9 @@ class Refusals:
 
     def review(self, owned: OwnedRecord) -> None:
         """Clear those refusals of a client that may be out of date."""
-        for holder, reason in tuple(owned.refusals.items()):
-            if (
-                self._has_restarted(holder)
-                or (holder in self._capabilities_changed and holder not in owned.copies)
-                or (reason == _TOO_OLD and not self._is_too_old(holder, owned.record))
+        for holder in tuple(owned.refusals):
+            if self._has_restarted(holder) or (
+                holder in self._capabilities_changed and holder not in owned.copies
             ):
                 self.note(owned, holder, "")
 
@@ -123,28 +107,6 @@ class Refusals:
         if lacking > 0 and not any(IneligibleReason.of(reason).is_inherent for reason in refusals.values()):
             able += [holder for holder in self._reserves[shard] if holder not in refusals][:lacking]
         return (*able, *(holder for holder in replicas if holder in refusals))
-
-    def is_of_older_release(self, holder: GatewayInstance) -> bool:
-        """Return True if a gateway's protocol level is below ours, so that it may not support every
-        record."""
-        return self._level_of(holder.gateway) < LEVEL
-
-    def refuse_for(self, holder: GatewayInstance, owned: OwnedRecord) -> bool:
-        """Record a refusal and return True if a gateway's release is too old to get a copy of this record."""
-        if not self._is_too_old(holder, owned.record):
-            return False
-        self.note(owned, holder, _TOO_OLD)
-        return True
-
-    def _is_too_old(self, holder: GatewayInstance, record: ClientRecord) -> bool:
-        level = self._level_of(holder.gateway)
-        if not fits(record, level):
-            return True
-        # A release without verdicts would move a transport mode client to its own address, and then send to
-        # it unencrypted.
-        return level < TellVerdicts.NEW_AT and any(
-            child.mode is IpsecMode.TRANSPORT for child in record.state.children
-        )
 
     def _has_restarted(self, holder: GatewayInstance) -> bool:
         return holder not in self._live_holders and holder.gateway in self._live

@@ -8,7 +8,7 @@ accepts only once. A record's shard determines its replicas.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Set
+from collections.abc import Iterable, Iterator, Mapping, Set
 
 import msgspec
 
@@ -33,7 +33,6 @@ from gossipsa.core.model.replication_messages import (
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.core.model.settings import ReplicationSettings
 from gossipsa.core.model.shards import NOWHERE, SHARD_COUNT, ShardMap, shard_of
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.delivery import RECORDS_A_FRAME_MAX, Delivery
 from gossipsa.core.replication.demands import demands_of
 from gossipsa.core.replication.drops import DROPS_MAX, Drops
@@ -57,7 +56,6 @@ from gossipsa.identifiers import (
 from gossipsa.ikev2.nat_detection import is_encapsulated
 from gossipsa.ipsec.lanes import SHARED_FIRST, NumberRange
 from gossipsa.ipsec.security_association import ClientState, SaCounters
-from gossipsa.wire.levels import LEVEL
 
 CREATOR_CEILING = SHARED_FIRST - 1
 """The highest ESP sequence number reserved for a key's creator (rule R1)."""
@@ -75,7 +73,6 @@ class Replicator:
     """Holds all records that this gateway owns. It does no IO: `flush` returns the messages to send.
 
     Args:
-        level_of: returns a gateway's protocol level. A gateway gets no record that it cannot read.
 
     Attributes:
         index: lookup of owned clients by SPI, address and peer.
@@ -89,7 +86,6 @@ class Replicator:
         me: GatewayInstance,
         settings: ReplicationSettings,
         ledger: LaneLedger,
-        level_of: Callable[[GatewayName], int] = Unwired("Replicator.level_of", LEVEL),
     ) -> None:
         self._me = me
         self._first_epoch = Epoch(1, me.boot)
@@ -110,7 +106,7 @@ class Replicator:
         """One send queue for each current or future replica."""
         self.lack = UnderReplicated(wanted=settings.replicas)
         self.immovable = UnprotectedClients()
-        self._refusals = Refusals(copies=settings.replicas, level_of=level_of)
+        self._refusals = Refusals(copies=settings.replicas)
         self._touched: dict[ClientId, None] = {}
         self._changed: dict[ClientId, ClientRecord | None] = {}
         self._succeeded: dict[ClientId, None] = {}
@@ -933,14 +929,9 @@ class Replicator:
         """Send the latest version of these records to a replica, whole or as amendments."""
         whole: list[RecordCopy] = []
         amended: dict[tuple[GatewayInstance, ...], list[Amendment]] = {}
-        is_older = self._refusals.is_of_older_release(holder)
         for client in clients:
             owned = self._owned[client]
             record, copy = owned.record, owned.copies[holder]
-            if is_older and self._refusals.refuse_for(holder, owned):
-                self._to_place[owned.placed_in] = None
-                self._deliveries[holder].forget(client)
-                continue
             if copy.acknowledged >= owned.since and copy.sent < record.sequence:
                 amended.setdefault(record.replicas, []).append(owned.amendment())
             else:

@@ -264,13 +264,6 @@ MESH_TRAFFIC = (
         is_repeated=True,
     ),
     EventKind(
-        "message-withheld",
-        "warning",
-        "withheld a message that {gateway} is too old to read",
-        "A message was not sent because the other gateway's version cannot read it.",
-        action="Finish upgrading all gateways.",
-    ),
-    EventKind(
         "messages-skipped",
         "warning",
         "skipped unknown messages from {gateway}",

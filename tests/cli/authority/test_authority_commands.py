@@ -8,8 +8,13 @@ from pathlib import Path
 
 import pytest
 
+from gossipsa.cli.authority.authority_key_file import authority_key_text
 from gossipsa.cli.commands import EXIT_CONFIGURATION, main
+from gossipsa.key_files import read_trust_list, trust_list_text
+from gossipsa.wire.codec import encode
+from gossipsa.wire.signing import SigningKey
 from gossipsa.wire.text_form import TextKind, from_text
+from tests.authorities import old_trust_list
 from tests.cli.authority.conftest import Operator
 
 
@@ -40,7 +45,7 @@ def test_key_made_for_a_list_that_cannot_be_written_does_not_stay(
 
 
 @pytest.mark.parametrize("options", [(), ("--current-protocol-only",)])
-def test_option_ends_the_upgrade_in_the_first_trust_list(
+def test_first_trust_list_forbids_the_retired_handshake(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
@@ -51,4 +56,14 @@ def test_option_ends_the_upgrade_in_the_first_trust_list(
     capsys.readouterr()
     assert main(["authority", "show", "--json"]) == 0
     shown = json.loads(capsys.readouterr().out)
-    assert (shown["upgrade_ended"], shown["revoked_serials"]) == (bool(options), [])
+    assert (shown["upgrade_ended"], shown["revoked_serials"]) == (True, [])
+
+
+def test_end_upgrade_forbids_the_retired_handshake_in_an_old_list_once(operator: Operator) -> None:
+    old = old_trust_list("m", SigningKey.from_seed(bytes(32)))
+    operator.key.write_text(authority_key_text(bytes(32)))
+    operator.trust_file.write_bytes(trust_list_text(encode(old)))
+    for _ in range(2):
+        assert operator.type("end-upgrade") == 0
+        trust = read_trust_list(operator.trust_file)
+        assert (trust.version, trust.revoked_serials) == (2, (b"level\0\0\1",))

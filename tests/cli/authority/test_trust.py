@@ -13,7 +13,7 @@ from gossipsa.cli.commands import EXIT_CONFIGURATION, main
 from gossipsa.wire.authority import add_successor, retire, revoke
 from gossipsa.wire.identity import MeshIdentity
 from gossipsa.wire.trust import TrustList
-from tests.authorities import AUTHORITY, NOW_S, SUCCESSOR, TRUST, identity_of
+from tests.authorities import AUTHORITY, NOW_S, SUCCESSOR, TRUST, identity_of, old_trust_list
 from tests.cli.small_gateway import STATUS, daemon_answering, enrol
 
 BOTH = add_successor(TRUST, AUTHORITY, SUCCESSOR.public)
@@ -107,9 +107,10 @@ def test_trust_list_is_handed_to_the_daemon(config: Path, capsys: pytest.Capture
 
 
 @pytest.mark.parametrize(
-    ("change", "named"), [("revoke --name x", "revocation of x,"), ("end-upgrade", "handshake of 0.1.0,")]
+    ("change", "named"), [("revoke --name x", "revocation of x,"), ("end-upgrade", "retired handshake,")]
 )
-def test_list_from_an_outdated_copy_does_not_undo_a_revocation(config, capsys, change, named):
+def test_list_from_an_outdated_copy_does_not_undo_a_revocation(config, capsys, monkeypatch, change, named):
+    monkeypatch.setattr("gossipsa.cli.authority.authority_commands.first_trust_list", old_trust_list)
     enrol(config)
     current, copy = config.parent / "trust", config.parent / "copy"
 

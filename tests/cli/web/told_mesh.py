@@ -23,7 +23,7 @@ from gossipsa.status import (
     Unserved,
     UnservedClient,
 )
-from gossipsa.wire.levels import LEVEL
+from gossipsa.wire.handshake import LEVEL
 
 NAMES = ("amsterdam", "brussels", "copenhagen", "dublin", "edinburgh")
 HOSTILE = "<img src=x onerror=alert(1)>"

@@ -33,8 +33,6 @@ from sim.faults.schedule import parse_schedule
 from sim.world.cluster import Cluster, ClusterSettings
 from sim.world.process import Core
 from tests.core.tickets.test_ticket import KEYS, body, long_state, record
-from tests.releases.earlier_cores import CoreBefore, EarlierCore, FirstCore
-from tests.releases.earlier_release import NoHistoryError
 
 _S = 1_000_000_000
 _NAMES = st.builds("{}n{}".format, st.sampled_from(["", "gossipsa."]), st.integers(0, 2 * NAMES_MAX))
@@ -122,21 +120,14 @@ class WithApplication:
         return [each.cause.value for each in self.changes if each.cause is not OwnershipCause.UPDATED]
 
 
-def _run(schedule: str, earlier: dict[str, type[EarlierCore]] | None = None) -> list[WithApplication]:
-    """Run a schedule, and return all instances of the current release in the order of their start."""
+def _run(schedule: str) -> list[WithApplication]:
+    """Run a schedule, and return all instances in the order of their start."""
     instances: list[WithApplication] = []
 
     def make_core(**arguments: Any) -> Core:
-        if (kind := (earlier or {}).get(arguments["keyring"].name)) is not None:
-            return kind(**arguments)
         instances.append(WithApplication(**arguments))
         return instances[-1]
 
-    try:
-        for kind in (earlier or {}).values():
-            kind.release.source()
-    except NoHistoryError as error:
-        pytest.skip(str(error))
     outcome = run_schedule(parse_schedule(schedule), 1, make_core=make_core)
     assert outcome.violation is None, outcome.violation
     return instances
@@ -168,13 +159,6 @@ def test_attachments_arrive_with_the_client(schedule: str, causes: set[str]) -> 
 def test_a_drained_gateway_reports_that_its_client_moved() -> None:
     (first,) = (each for each in _run("g3 c1; 0 drain g1 +3000") if each.core.inspection.name == "g1")
     assert first.causes() == ["connected", "moved"]
-
-
-@pytest.mark.parametrize("earlier", [FirstCore, CoreBefore])
-def test_an_earlier_release_takes_a_client_over_without_its_attachments(earlier: type[EarlierCore]) -> None:
-    instances = _run("g2 c1; 0 drain g1 +2000; 5000 crash g2 +5000", {"g2": earlier})
-    assert _arrivals(instances) == [("taken-over", False)]
-    assert "copies-differ" not in instances[0].core.status(now_ns=0).counts
 
 
 def test_a_request_is_answered_when_the_replicas_have_the_change_or_the_client_has_left() -> None:

@@ -25,7 +25,6 @@ from gossipsa.wire.introduction import (
     encode_introduction,
 )
 from gossipsa.wire.keyring import Keyring
-from gossipsa.wire.old_handshake import HELLO_BYTES
 from gossipsa.wire.sessions import Channel
 from gossipsa.wire.trust import TrustList
 from tests.authorities import AUTHORITY, MESH, NOW_S, STRANGER, identity_of, keys_of
@@ -103,10 +102,11 @@ def test_answers_are_never_longer_than_what_they_answer() -> None:
     ahead.introductions.hear_introduction(call.data, HERE, now_ns=0)
     # The list is too long to be shown.
     assert [len(sent.data) for sent in ahead.sent()] == [INTRODUCTION_BYTES]
-    ahead.introductions.answer_stranger(b"\1".ljust(HELLO_BYTES), ELSEWHERE, now_ns=0)
-    assert all(len(sent.data) <= HELLO_BYTES for sent in ahead.sent())
+    shortest = b"\2\1".ljust(43)
+    ahead.introductions.answer_stranger(shortest, ELSEWHERE, now_ns=0)
+    assert all(len(sent.data) <= len(shortest) for sent in ahead.sent())
     with pytest.raises(IntroductionError):
-        ahead.introductions.answer_stranger(b"\1".ljust(HELLO_BYTES - 1), ELSEWHERE, now_ns=0)
+        ahead.introductions.answer_stranger(shortest[:-1], ELSEWHERE, now_ns=0)
 
 
 def test_short_trust_list_is_shown_to_who_is_behind() -> None:
@@ -244,7 +244,7 @@ def test_flood_of_hellos_over_streams_is_bounded_and_keeps_out_none_by_datagram(
     rig = Rig()
     rig.join()
     restarted = Other(OTHERS[0], (OTHERS[0], OWN), boot=2)
-    hello, _ = restarted.sessions.seal(OWN, b"x", channel=Channel.DATAGRAM, now_ns=rig.now_ns)
+    (hello,) = restarted.sessions.seal(OWN, b"x", channel=Channel.DATAGRAM, now_ns=rig.now_ns)
     refused = rig.reports.get("message-refused", 0)
     answers = [rig.feed(FrameReceived(data=hello.data)) for _ in range(400)]
     assert sum(any(isinstance(effect, SendFrame) for effect in effects) for effects in answers) == 256

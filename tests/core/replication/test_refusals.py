@@ -10,13 +10,10 @@ import pytest
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.replication_messages import EligibilityVerdict, PutRecords, TellVerdicts
 from gossipsa.core.model.shards import SHARD_COUNT
-from gossipsa.core.replication.replicator import Replicator
 from gossipsa.ipsec.security_association import IpsecMode
 from tests.client_states import make_client_state
 from tests.core.replication.test_replicator import (
-    OWNER,
     SECOND,
-    SETTINGS,
     B,
     C,
     D,
@@ -155,22 +152,3 @@ def test_clients_that_leave_are_forgotten():
     assert not mesh.owner.immovable
     mesh.owner.place(everywhere(D), alive=(D,), reserves=((),) * SHARD_COUNT)
     assert mesh.now_ns > SECOND
-
-
-def test_a_gateway_of_an_older_release_gets_nothing_that_it_would_do_wrong():
-    """It would move a client in transport mode to its own address, and leave it without encryption."""
-    levels = {"b": 1, "c": 2, "d": 2}
-    mesh = JudgingMesh({})
-    mesh.owner = Replicator(me=OWNER, settings=SETTINGS, ledger=mesh.ledger, level_of=levels.__getitem__)
-    mesh.owner.place(everywhere(B, C), alive=(B, C, D), reserves=everywhere(D))
-    state = make_client_state(mesh.random)
-    child = msgspec.structs.replace(state.children[0], mode=IpsecMode.TRANSPORT)
-    mesh.owner.create(client_id(1), msgspec.structs.replace(state, children=(child,)))
-    mesh.owner.create(client_id(2), make_client_state(mesh.random))
-    mesh.settle()
-    assert tuple(mesh.stores[B].clients()) == (client_id(2),)
-    assert set(mesh.owner.get(client_id(1)).takers()) == {C, D}
-    levels["b"] = 2
-    mesh.owner.place(everywhere(B, C), alive=(B, C, D), reserves=everywhere(D))
-    mesh.settle()
-    assert set(mesh.owner.get(client_id(1)).takers()) == {B, C}

@@ -55,7 +55,7 @@ class Pair:
             if each.peer not in self.charons:
                 connections = "".join(t.at_peer() for t in tunnels if t.peer == each.peer)
                 self._add_charon(each.peer, connections, "install_routes = no; threads = 8")
-        authority = MeshAuthority("lab", os.urandom, current_protocol_only=True)
+        authority = MeshAuthority("lab", os.urandom)
         authority.write_trust(self._scratch / "trust")
         for name in GATEWAYS:
             self._add_charon(name, "".join(t.at_gateway(name, scripts[t.name]) for t in tunnels), charon)
