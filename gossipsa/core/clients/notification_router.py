@@ -106,14 +106,6 @@ class NotificationRouter:
         is_planned = stop is not None and stop.target is not None
         parts.ended_sessions.departed(record, now_ns, is_switchover=is_planned)
 
-    def client_reconnecting(self, context: ClientContext) -> None:
-        """End a session that the IKE daemon lacks, and so cannot end itself."""
-        parts = self._parts
-        if parts.imports.is_failing(context):
-            parts.imports.removed(context.client)
-            parts.ownership_changes.deleted(context.client)
-            parts.own_clients.deleted(context.client, "charon could not import it; it was told to reconnect")
-
     def client_ended(self, client: ClientId) -> None:
         self._parts.ownership_changes.deleted(client)
 

@@ -129,7 +129,10 @@ def schedule_parts(p: Parts) -> Scheduler:
         Entry(p.pinholes, {Step.EVERY_SECOND: p.pinholes.forget_closed}),
         Entry(p.relays, {Step.EVERY_SECOND: p.relays.every_second}),
         # Reads the changed clients, which the rules then take.
-        Entry(p.last_resort, {Step.TIMER: p.last_resort.tick, Step.PREPARE: p.last_resort.note_failures}),
+        Entry(
+            p.last_resort,
+            {Step.TIMER: partial(_tell_to_reconnect, p), Step.PREPARE: p.last_resort.note_failures},
+        ),
         Entry(p.imports, {Step.EVERY_SECOND: p.imports.review}),
         Entry(p.departures, {Step.TIMER: p.departures.tick}),
         Entry(p.rules, {Step.PREPARE: p.rules.before_slots}),
@@ -310,6 +313,15 @@ def _replicate(p: Parts, *, now_ns: int) -> None:
     for to, message in p.replicator.flush(is_taking_over=p.coordinator.is_busy(now_ns=now_ns), now_ns=now_ns):
         p.outbox.send(to, message)
     p.rules.after_copies(now_ns=now_ns)
+
+
+def _tell_to_reconnect(p: Parts, *, now_ns: int) -> None:
+    """Send the due REDIRECTs. End the answered sessions that the IKE daemon lacks, and so cannot end."""
+    for context in p.last_resort.tick(now_ns=now_ns):
+        if p.imports.is_failing(context):
+            p.imports.removed(context.client)
+            p.ownership_changes.deleted(context.client)
+            p.own_clients.deleted(context.client, "charon could not import it; it was told to reconnect")
 
 
 def _drop_decoded_copies(p: Parts) -> None:

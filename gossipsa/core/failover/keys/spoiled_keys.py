@@ -25,8 +25,8 @@ class SpoiledKeys(FailoverComponent):
         self._suspects: set[tuple[ClientId, int]] = set()
         self._blocked: dict[ClientId, None] = {}
 
-    def observed(self, event: EspObserved, now_ns: int) -> Iterator[ClientContext]:
-        """Act on two readings in a row, and yield the clients that are blocked.
+    def observed(self, event: EspObserved) -> Iterator[ClientContext]:
+        """Act on two readings in a row, and yield each client that this blocks. It needs a rekey.
 
         An import's decoy counts from zero too. But the second of two readings that follow the import cannot
         have begun before it.
@@ -40,7 +40,10 @@ class SpoiledKeys(FailoverComponent):
             if (client, spi) in before and spi not in context.record.spoiled:
                 self._replicator.spoil(client, spi)
                 if self.block(context):
-                    self._notifications.client_blocked(context, now_ns)
+                    yield context
+
+    def blocked(self) -> Iterator[ClientContext]:
+        """Yield the clients that are still blocked."""
         for client in tuple(self._blocked):
             if (context := self._contexts.ours(client)) is not None and is_blocked(context):
                 yield context

@@ -107,7 +107,9 @@ class UnservedClients(FailoverComponent):
             if self._is_watched(context) and not self._is_expiry(context, each, now_ns)
         }
         self._read_ns = now_ns
-        for context in self._spoiled.observed(event, now_ns):
+        for context in self._spoiled.observed(event):
+            self._notifications.client_blocked(context, now_ns)
+        for context in self._spoiled.blocked():
             if not self._lifetimes.has_expired(context, now_ns=now_ns):
                 found[context] = Evidence(Symptom.SET_BACK)
         for context, evidence in found.items():

@@ -48,9 +48,6 @@ class Notifications(CopyObserver, Protocol):
     def client_released(self, record: ClientRecord, now_ns: int) -> None:
         """This gateway has become the last standby of a client that it has released."""
 
-    def client_reconnecting(self, context: ClientContext) -> None:
-        """An owned client has answered the request to reconnect."""
-
     def client_ended(self, client: ClientId) -> None:
         """An owned client's session is ended without the IKE daemon."""
 

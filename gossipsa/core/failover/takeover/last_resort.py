@@ -128,7 +128,8 @@ class LastResort(FailoverComponent):
     def next_deadline_ns(self) -> int | None:
         return earliest(self._failing.next_deadline_ns(), self._due.next_deadline_ns())
 
-    def tick(self, *, now_ns: int) -> None:
+    def tick(self, *, now_ns: int) -> Iterator[ClientContext]:
+        """Send the due REDIRECTs, and yield the owned clients that have answered theirs."""
         for client in self._failing.pop_due(now_ns, at_most=64):
             context = self._contexts.single_takeover(client)
             if context is not None and context.state is State.HELD and self._is_abandoned(context):
@@ -137,11 +138,17 @@ class LastResort(FailoverComponent):
         for spis in self._due.pop_due(now_ns, at_most=16):
             order = self._orders[spis]
             record = self._record_of(order.context)
-            if (
-                record is not None
-                and record.state.ike_sa.spis == spis
-                and self._continue(order, record, now_ns)
-            ):
+            if record is None or record.state.ike_sa.spis != spis:
+                del self._orders[spis]
+            elif order.is_answered:
+                # The response may belong to another request, so an owned session is left to the IKE daemon.
+                # It ends that on the unexpected response to ours, or on the client's DELETE.
+                if order.context.state in _IDLE:
+                    self._takeovers.drop_copy(record.client, record.epoch, now_ns=now_ns)
+                elif order.context.is_ours:
+                    yield order.context
+                del self._orders[spis]
+            elif self._continue(order, record, now_ns):
                 # An unanswered order stays for a while, so that it is not given again at once.
                 is_last = order.sendings == _SENDINGS
                 self._due.set(spis, now_ns + (self._settings.hold_retry_ns if is_last else _RETRANSMIT_NS))
@@ -151,14 +158,6 @@ class LastResort(FailoverComponent):
     def _continue(self, order: _Order, record: ClientRecord, now_ns: int) -> bool:
         """Transmit a REDIRECT, or return False if it is over."""
         context, addresses = order.context, self._advertised_addresses
-        if order.is_answered:
-            # The response may belong to another request, so an owned session is left to the IKE daemon. It
-            # ends that on the unexpected response to ours, or on the client's DELETE.
-            if context.state in _IDLE:
-                self._takeovers.drop_copy(record.client, record.epoch, now_ns=now_ns)
-            elif context.is_ours:
-                self._notifications.client_reconnecting(context)
-            return False
         if order.sendings == _SENDINGS or not order.applies(context):
             return False
         if not may_contact(context, self._isolation, now_ns=now_ns):

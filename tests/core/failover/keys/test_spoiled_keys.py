@@ -1,10 +1,8 @@
 """A key is blocked if two readings after its import show that its counter was set back."""
 
 from random import Random
-from types import SimpleNamespace
 
 import pytest
-from msgspec.structs import replace
 
 from gossipsa.core.failover.keys.spoiled_keys import SpoiledKeys
 from gossipsa.core.model.effects import BlockClient
@@ -22,13 +20,12 @@ def after(readings):
     """Each reading is normal (-), shows the counter behind (b), or does so during an import (i)."""
     shared, rekeyed, blocked = make_shared(GatewayInstance("a", b"a" * 16), peers=AllLive()), [], []
     context = shared.cases.create(CLIENT, STATE)
-    keys = SpoiledKeys(
-        replace(shared, notifications=SimpleNamespace(client_blocked=lambda c, _: rekeyed.append(c)))
-    )
+    keys = SpoiledKeys(shared)
     for reading in readings:
         shared.cases.kernel_only = {CLIENT} if reading == "i" else set()
         set_back = frozenset(() if reading == "-" else {(CLIENT, SPI)})
-        blocked = list(keys.observed(EspObserved(accepted=frozenset(), set_back=set_back), 0))
+        rekeyed += keys.observed(EspObserved(accepted=frozenset(), set_back=set_back))
+        blocked = list(keys.blocked())
     return shared, context, keys, rekeyed, blocked
 
 
