@@ -20,7 +20,7 @@ from gossipsa.ikev2.payloads import decode_chain
 from gossipsa.ikev2.registry import PayloadType
 from gossipsa.ipsec.esp import EspCipher, EspKeys, open_esp, peek_esp, seal_esp
 from gossipsa.ipsec.transforms import EncryptionTransform
-from tests.core.failover.keys.test_expected_requests import EXPECTED, Taker, request
+from tests.core.failover.message_ids.test_expected_requests import EXPECTED, Taker, request
 from tests.core.failover.message_ids.test_used_message_ids import SPOKE_NS, Session
 from tests.core.failover.switchover.test_stray_clients import Keeper
 from tests.fuzz.target import Target, name_of

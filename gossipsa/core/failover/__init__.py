@@ -20,6 +20,7 @@ The takeover of an armed client, with the event that each step logs:
     contact the client              Takeovers._redirect_ready     redirect-sent
     it answers, or is presumed      Coordinator.ike_received, why_not_serve
     become the owner                Installs.commit               client-moved, client-presumed
+    watch its message IDs, timers   NotificationRouter.client_committed
     import it into charon           the reconciler                client-imported
     rekey the CHILD_SAs             PacedRekeys.tick, OwnClients  client-rekeyed
 
@@ -33,16 +34,23 @@ Any other client is claimed and installed by itself, and gets its traffic only a
 
 The layers, from the top. Each imports only from those below it, and its docstring lists its modules:
 
-    _switchover     drains, failbacks and reclaims
-    _recovery       restarts, and imports that fail
-    _ownership      records, rival owners, ended sessions
+    repair          owned clients that are not served
+    switchover      drains, failbacks and reclaims
+    recovery        restarts, and imports that fail
+    ends            ended sessions
+    ownership       records, and rival owners
     coordinator     turns inputs into state machine events
-    _hot_standby    arming, and the takeover of groups: the main path of a failover
-    _protection     whether a client would fail over
-    _takeover       the takeover of one client
-    _virtual_ips    reservations and routes
-    _numbering      ESP sequence numbers and IKE message IDs
-    _state          the state machine, and what all components share
+    hot_standby     arming, and the takeover of groups: the main path of a failover
+    protection      whether a client would fail over
+    takeover        the takeover of one client
+    virtual_ips     reservations and routes
+    keys            ESP sequence numbers, rekeys and lifetimes
+    message_ids     IKE message IDs
+    state           the state machine, and what all components share
+
+A component calls the components below it, which its constructor gets. For a fact about a higher layer, it
+reads the shared state (`state/part.py`). To make a higher layer act, it sends one of the notifications in
+`state/notifications.py`, which `core/clients/notification_router.py` handles.
 
 Some identifiers use other words than the manual (docs/concepts.md has the glossary):
 

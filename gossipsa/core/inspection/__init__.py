@@ -1,1 +1,11 @@
-"""Answers the queries of operators: status, searches, rehearsals and the history of takeovers."""
+"""Answers the queries of operators: status, searches, rehearsals and the history of takeovers.
+
+The modules:
+
+    inspection             the interface that the driver uses
+    failover_plan          which standby would take over each client
+    stop_plan              what a stop or a reboot would cost
+    client_search          matches a search text against clients
+    history                recent events
+    outages                what has happened to the clients of dead gateways
+"""

@@ -3,6 +3,6 @@
 Start with tickets.py, which routes the inputs. See docs/internals/tickets.md for the design.
 
 - On the owner: issuing, holders.
-- On a standby: given_keys, standing_by, resuming, awaited_keys.
+- On a standby: given_keys, resuming, awaited_keys.
 - Detecting two owners in a mesh without copies: newcomers.
 """

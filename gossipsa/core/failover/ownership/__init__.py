@@ -1,4 +1,4 @@
-"""Keeps records current, and decides who owns a client when gateways disagree or its session ends.
+"""Keeps records current, and decides who owns a client when gateways disagree.
 
 The modules:
 
@@ -11,9 +11,4 @@ The modules:
     confirmations          contacts the clients of a large group after their imports
     custody                keeps a record replicated while its client has no owner
     relays                 finds a client that roamed while it had no owner
-    ended_sessions         keeps an ended session from returning
-    terminations           finds the deliberate ends that have crossed a move or a repair
-    early_ends             remembers the ends of sessions whose records may still return after a restart
-    last_messages          shows whether a DELETE exchange has ended an IKE_SA
-    farewells              repeats the DELETE of a terminated session
 """

@@ -3,7 +3,6 @@
 The modules:
 
     eligibility            at a replica: could the client be taken over here?
-    unchecked_copies       at a replica: copies that have not been checked yet
     protection             at the owner: obstacles that no replica can see
     eligibility_reports    at the owner: logs changes in protection
 """

@@ -4,7 +4,6 @@ The modules:
 
     adoption               adopts or releases the previous instance's clients
     recovery_source        returns records to a restarted owner
-    redirected_owners      remembers across restarts whose clients were redirected
     imports                owned clients that the IKE daemon lacks, and imports that keep failing
     departures             keeps a former client's record until another IKE daemon has the client
 """

@@ -8,6 +8,10 @@ The modules:
     attempt                a client's data during a takeover
     move                   a client's data during a switchover or a reclaim
     part                   the components' base class and shared objects
+    notifications          every call from a component to a higher layer
+    departure_table        former clients that no other IKE daemon is known to have
+    exchanges              the IKE exchanges that are in flight
+    address_stops          brings a service address's clients to rest before it moves
     notices                batches per-client mesh messages
     isolation              whether this gateway is cut off
     contact                whether a client may be contacted

@@ -18,4 +18,6 @@ The modules:
     last_resort            tells a client to reconnect (RFC 5685)
     announcer              announces a new owner
     sleepers               clients of a routed address that are silent since their owner failed
+    standing_by            clients whose agents want to be asked for their tickets
+    redirected_owners      remembers across restarts whose clients were redirected
 """

@@ -10,7 +10,7 @@ from gossipsa.core.model.effects import ActivateClient, RekeyChild, RemoveClient
 from gossipsa.ikev2.message import open_message
 from gossipsa.ikev2.sa_keys import ike_keys_of
 from gossipsa.ipsec.security_association import Uncarried
-from tests.core.failover.keys.test_expected_requests import request
+from tests.core.failover.message_ids.test_expected_requests import request
 from tests.core.failover.one_gateway import (
     ADDRESS,
     CLIENT,

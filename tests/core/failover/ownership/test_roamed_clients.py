@@ -17,7 +17,7 @@ from gossipsa.core.model.inputs import ClientActivated, ClientInstalled, ClientR
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import SaCounters
 from tests.bench.state.planning import OTHER, OWNER, TAKER, mesh_with_clients
-from tests.core.failover.keys.test_expected_requests import request
+from tests.core.failover.message_ids.test_expected_requests import request
 from tests.core.failover.state.test_redirect import Client
 
 _S = 1_000_000_000

@@ -20,7 +20,7 @@ from tests.core.failover.one_gateway import (
     presumed,
     record_of,
 )
-from tests.core.failover.switchover.test_address_stops import Stopping
+from tests.core.failover.state.test_address_stops import Stopping
 
 
 def stopped(record=None, **answer):

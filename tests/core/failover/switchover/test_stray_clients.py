@@ -15,7 +15,7 @@ from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ipsec.security_association import ClientState
 from tests.client_states import make_client_state
-from tests.core.failover.keys.test_expected_requests import EXPECTED, request, with_expected
+from tests.core.failover.message_ids.test_expected_requests import EXPECTED, request, with_expected
 from tests.core.failover.ownership.test_conflict import CLIENT, ME, OTHER, AllLive
 from tests.core.failover.shared import make_shared
 
