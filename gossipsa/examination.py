@@ -146,8 +146,7 @@ class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
     has_updown: bool = False
     """True if a child has an updown script, which may open the firewall for each client."""
     accepts_first_release: bool = False
-    """True while the trust list still admits the weaker handshake of version 0.1.0, that is, until `gossipsa
-    authority end-upgrade`."""
+    """True only for a gateway of version 0.8.0 whose trust list predates `gossipsa authority end-upgrade`."""
     local_selectors: tuple[str, ...] = ()
     """The address ranges that clients may send to, from the local traffic selectors of all connections."""
     marked_children: dict[str, bool] = {}

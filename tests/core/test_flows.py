@@ -34,8 +34,6 @@ from sim.world.cluster import Cluster, ClusterSettings
 from sim.world.process import Core
 from tests.core.tickets.test_ticket import long_state
 from tests.flow_samples import flow
-from tests.releases.earlier_cores import CoreBefore, EarlierCore, FirstCore
-from tests.releases.earlier_release import NoHistoryError
 
 _S = 1_000_000_000
 _EPOCH = Epoch(1, BootId(bytes(16)))
@@ -186,20 +184,13 @@ class WithFlows:
         return self.core.status(now_ns=0).counts.get(name, 0)
 
 
-def _run(schedule: str, earlier: dict[str, type[EarlierCore]] | None = None) -> list[WithFlows]:
+def _run(schedule: str) -> list[WithFlows]:
     instances: list[WithFlows] = []
 
     def make_core(**arguments: Any) -> Core:
-        if (kind := (earlier or {}).get(arguments["keyring"].name)) is not None:
-            return kind(**arguments)
         instances.append(WithFlows(**arguments))
         return instances[-1]
 
-    try:
-        for kind in (earlier or {}).values():
-            kind.release.source()
-    except NoHistoryError as error:
-        pytest.skip(str(error))
     outcome = run_schedule(parse_schedule(schedule), 1, make_core=make_core)
     assert outcome.violation is None, outcome.violation
     return instances
@@ -227,13 +218,6 @@ def test_translated_entries_are_written_before_their_address_is_taken() -> None:
     standby = next(each for each in instances if each.inspection.name != "g1" and each.at_activation)
     assert standby.taken_with_entries
     assert all(standby.taken_with_entries)
-
-
-@pytest.mark.parametrize("earlier", [FirstCore, CoreBefore])
-def test_an_earlier_release_takes_a_client_over_without_its_flows(earlier: type[EarlierCore]) -> None:
-    first, *_ = _run("g2 c1; 0 drain g1 +2000; 5000 crash g2 +5000", {"g2": earlier})
-    assert first.at_activation
-    assert not first.events("message-withheld")
 
 
 @pytest.fixture

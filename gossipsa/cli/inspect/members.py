@@ -14,10 +14,7 @@ from gossipsa.cli.common.mesh_answers import MeshAnswers
 from gossipsa.cli.common.text_table import print_table
 from gossipsa.cli.inspect.status_view import milliseconds, state_of
 from gossipsa.status import GatewayStatus, MemberStatus
-from gossipsa.wire.levels import OLDEST_LEVEL
 
-_OLDEST_VERSION = "0.1.0"
-"""The only version with the oldest protocol level. It does not report its version."""
 _REMARKS = {
     "this one": "this gateway",
     "older release": "older version",
@@ -92,7 +89,6 @@ def _own_line(own: GatewayStatus) -> dict[str, Any]:
 def _line(member: MemberStatus, answers: MeshAnswers) -> dict[str, Any]:
     said = answers.answers.get(member.name)
     other = msgspec.convert(said, GatewayStatus) if said is not None else None
-    unreported = _OLDEST_VERSION if member.level == OLDEST_LEVEL else None
     state, *remarks = state_of(member)
     return {
         "name": member.name,
@@ -100,7 +96,7 @@ def _line(member: MemberStatus, answers: MeshAnswers) -> dict[str, Any]:
         "remarks": remarks,
         "address": member.address,
         "round_trip_ms": member.round_trip_ms if member.round_trip_ms is not None else member.estimate_ms,
-        "version": other.version if other is not None else unreported,
+        "version": other.version if other is not None else None,
         "clients": other.served if other is not None else None,
         "site": member.site,
         "zone": member.zone,

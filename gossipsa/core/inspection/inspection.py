@@ -52,6 +52,7 @@ from gossipsa.status import (
     TrackStatus,
     Unserved,
 )
+from gossipsa.wire.handshake import LEVEL
 from gossipsa.wire.keyring import Keyring
 
 _OWNER_ROLE, _REPLICA_ROLE = "owner", "replica"
@@ -653,7 +654,9 @@ class Inspection:
                     has_unserved=metadata is not None and metadata.has_unserved,
                     uplink_down=metadata is not None and metadata.uplink_down,
                     address=str(member.endpoint),
-                    level=self._mesh.level(member.name),
+                    level=LEVEL,
+                    is_older=self.serves_clients(member.name)
+                    and self._port.is_older(member.name, now_ns=now_ns),
                     post_quantum=self._port.is_hybrid(member.name, now_ns=now_ns),
                     authority=identity.authority.hex() if identity else "",
                     serial=identity.serial.hex() if identity else "",

@@ -63,7 +63,6 @@ from gossipsa.examination import (
 from gossipsa.identifiers import IpAddress
 from gossipsa.ikev2.registry import PrfTransform
 from gossipsa.ipsec.transforms import EncryptionTransform, IntegrityTransform
-from gossipsa.wire.levels import OLDEST_LEVEL
 
 _CHARON_ERRORS = (CharonUnavailableError, CharonRefusedError, PeerError)
 _OF_CHARON = (Check.CONNECTIONS, Check.SECRETS, Check.CERTIFICATES, Check.POOLS, Check.ALGORITHMS)
@@ -88,7 +87,7 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
     survey.run((Check.CONFIGURATION,), ())
     if configuration.seed_names:
         survey.add(trio.run(check_seed_names, configuration))
-    accepts_first_release = _examine_identity(configuration, survey)
+    _examine_identity(configuration, survey)
     host = read_host(
         tries_esp=configuration.xfrm is not None and not is_running,
         expected=(configuration.listen.address, *configuration.gateway.local_ike_addresses),
@@ -124,7 +123,6 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
             str(address): tuple(sorted(map(str, nat)))
             for address, nat in configuration.address_means.nat.items()
         },
-        accepts_first_release=accepts_first_release,
         ignored=configuration.drift_ignore,
     )
     if charon is not None and host.knows(Check.CONNECTIONS):
@@ -161,8 +159,7 @@ def examine_safely(configuration: Configuration, *, is_running: bool) -> Examina
         )
 
 
-def _examine_identity(configuration: Configuration, survey: Survey) -> bool:
-    """Check the mesh identity. Returns whether the trust list accepts gateways of the first release."""
+def _examine_identity(configuration: Configuration, survey: Survey) -> None:
     try:
         keyring = configuration.keyring(unix_s=int(time.time()))
     except ConfigurationError as error:
@@ -171,12 +168,11 @@ def _examine_identity(configuration: Configuration, survey: Survey) -> bool:
             "offline authority, see docs/reference/authority.md"
         )
         survey.run((Check.IDENTITY,), [problem(Check.IDENTITY, str(error), remedy)])
-        return False
+        return
     survey.run((Check.IDENTITY,), ())
     if keyring.calendar.is_implausible:
         cause = "this host's clock is outside the validity period of its mesh identity"
         survey.add([warning(Check.CLOCK, cause, "synchronise the clock with NTP")])
-    return not keyring.trust.has_ended(OLDEST_LEVEL)
 
 
 def _examine_host(host: HostFacts, configuration: Configuration, survey: Survey, *, is_running: bool) -> None:

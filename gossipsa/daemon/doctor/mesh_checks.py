@@ -10,7 +10,6 @@ from gossipsa.daemon.health.summary import status_reasons
 from gossipsa.examination import Check, Finding, named, problem, warning
 from gossipsa.plain_text import plural
 from gossipsa.status import GatewayStatus, Happening
-from gossipsa.wire.levels import OLDEST_LEVEL
 
 
 def check_mesh(status: GatewayStatus) -> Iterator[Finding]:
@@ -27,19 +26,6 @@ def check_statuses(statuses: Sequence[GatewayStatus], *, explained: Container[st
             for name in reason.gateways:
                 gateway = "" if name == statuses[0].name else name
                 yield found(reason.check, reason.cause, reason.remedy, gateway=gateway)
-
-
-def check_upgrade(status: GatewayStatus) -> Iterator[Finding]:
-    """For a mesh that still accepts version 0.1.0: advise ending the upgrade if no such gateway is left."""
-    members = [member for member in status.members if member.state != "left"]
-    if members and all(member.level > OLDEST_LEVEL for member in members):
-        yield warning(
-            Check.IDENTITY,
-            "no gateway runs version 0.1.0, but the mesh still accepts that version's weaker handshake, "
-            "which is not post-quantum and can be replayed",
-            "unless you may need to downgrade, run `gossipsa authority end-upgrade`, then "
-            "`gossipsa trust FILE` on any gateway",
-        )
 
 
 def check_key_exchange(status: GatewayStatus) -> Iterator[Finding]:

@@ -17,7 +17,6 @@ from gossipsa.daemon.doctor.mesh_checks import (
     check_paths,
     check_refusals,
     check_statuses,
-    check_upgrade,
 )
 from gossipsa.daemon.features.feature import MeshFacts
 from gossipsa.daemon.features.registry import FEATURES
@@ -127,8 +126,6 @@ def diagnose_mesh(
     survey.run((Check.MESH, Check.CLIENTS), check_refusals(reports.status))
     checked_here = survey.checked
     survey.add(check_key_exchange(reports.status))
-    if own.digest.accepts_first_release:
-        survey.add(check_upgrade(reports.status))
     for other, each in others.items():
         survey.add(_of_other(other, each, reports.statuses.get(other)))
     survey.add(_unexamined(reports))

@@ -12,7 +12,6 @@ from gossipsa.daemon.health.refusal_reasons import refusal_reasons
 from gossipsa.examination import Check, named
 from gossipsa.plain_text import plural
 from gossipsa.status import AddressStatus, GatewayStatus, MemberStatus
-from gossipsa.wire.levels import LEVEL
 
 UP_STATES = ("alive", "suspect")
 IDENTITY_WARNING_S = 30 * 86_400
@@ -181,7 +180,7 @@ def _member_reasons(member: MemberStatus, *, observer: str) -> Iterator[Reason]:
         remedy = "look for packet loss on the path, an overloaded host, or restarts of gossipsa there"
         yield about(Condition.GATEWAY_FLAPPING, "has failed and returned repeatedly (flapping)", remedy)
     yield from _path_reasons(member, observer=observer)
-    if 0 < member.level < LEVEL:
+    if member.is_older:
         remedy = "upgrade it before you drain a gateway"
         yield about(Condition.OLDER_RELEASE, "runs an older version of gossipsa", remedy)
 

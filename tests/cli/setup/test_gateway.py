@@ -30,7 +30,7 @@ from gossipsa.daemon.doctor.keepalived_checks import check_keepalived
 from gossipsa.errors import ConfigurationError
 from gossipsa.examination import Examination, GatewayDigest
 from gossipsa.status import MemberStatus
-from gossipsa.wire.levels import OLDEST_LEVEL
+from gossipsa.wire.trust import OLD_HANDSHAKE_SERIAL
 from tests.backends.strongswan.real_charon import needs_charon
 from tests.cli.gateway_host import PLUGINS
 from tests.cli.setup.plan.test_restart import SITE
@@ -104,7 +104,9 @@ def test_first_gateway_is_configured_and_a_repeat_changes_nothing(gateway):
     (backup,) = gateway.config.with_name("backup").rglob("swanctl.conf")
     assert backup.read_text() == SWANCTL
     assert {each.stat().st_mode & 0o777 for each in (file, backup)} == {0o600}
-    assert gateway.configuration.keyring(unix_s=int(time.time())).trust.has_ended(OLDEST_LEVEL)
+    assert (
+        OLD_HANDSHAKE_SERIAL in gateway.configuration.keyring(unix_s=int(time.time())).trust.revoked_serials
+    )
     before = files(gateway)
     recovery, secret = re.findall(r"gossipsa-(?:setup|authority-key):([^'\s]+)", printed)
     assert not any(each.encode() in data for each in (recovery, secret) for data in before.values())
