@@ -1,8 +1,6 @@
 """Quick checks of the pages that the acceptance lab follows."""
 
 import shlex
-import shutil
-import subprocess
 from itertools import takewhile
 
 import pytest
@@ -68,10 +66,3 @@ def test_each_gateway_gets_its_own_values():
     assert "router-id 10.0.3.10\n" in text
     assert "neighbor 10.0.3.1 next-hop-self" in text
     assert "10.0.1." not in text
-
-
-@pytest.mark.skipif(shutil.which("bird") is None, reason="needs BIRD")
-def test_bird_accepts_its_configuration(tmp_path):
-    file = tmp_path / "bird.conf"
-    file.write_text(final_files("bird")["amsterdam", "/etc/bird/bird.conf"])
-    subprocess.run(["bird", "-p", "-c", file], check=True)

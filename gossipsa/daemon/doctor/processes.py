@@ -10,14 +10,23 @@ _PROC = Path("/proc")
 
 def command_lines(name: str) -> Iterator[str]:
     """The command line of each process with this name in this network namespace, with NUL separators."""
-    for process in _PROC.glob("[0-9]*"):
-        if _text(process / "comm").strip() == name and _shares_network(process):
-            yield _text(process / "cmdline")
+    return (_text(process / "cmdline") for process in _named(name))
+
+
+def process_ids(name: str) -> set[int]:
+    """The IDs of the processes with this name in this network namespace."""
+    return {int(process.name) for process in _named(name)}
 
 
 def is_running(name: str) -> bool:
     """True if a process with this name runs in this network namespace."""
     return next(command_lines(name), None) is not None
+
+
+def _named(name: str) -> Iterator[Path]:
+    for process in _PROC.glob("[0-9]*"):
+        if _text(process / "comm").strip() == name and _shares_network(process):
+            yield process
 
 
 def _shares_network(process: Path) -> bool:
