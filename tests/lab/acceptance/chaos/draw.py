@@ -65,6 +65,7 @@ _NOT_DRAWN = (
     "charon-kill-in-rekey",
 )
 """The first takes minutes. The others act on a client without its twin, or end sessions."""
+_FAILED_BY_PREVIOUS = ("reboot-then-send",)
 _MISTAKE_SHARE = 0.25
 """Of the rounds."""
 _UNTIMED_EVERY = 4
@@ -141,7 +142,7 @@ class Author:
             history.add(self._action(verbs))
         if not history.previous and dice.random() < _MISTAKE_SHARE:
             self._write_mistake()
-        cell = self._cell()
+        cell = self._cell(_FAILED_BY_PREVIOUS if has_previous else ())
         if history.layout == "sites" and (cell.startswith("drain") or CELLS[cell].fault.strikes_new_owner):
             # `drain --wait` waits for every client's response.
             self._all(ASLEEP, "wake")
@@ -197,10 +198,9 @@ class Author:
             return [name for name in history.able_to(verb) if name not in done]
         return [name for name in history.able_to(verb) if history.states[name] == AWAKE or not must_be_awake]
 
-    def _cell(self) -> str:
-        cells = [
-            name for name in playable_cells(self.history.layout) if CELLS[name].fault.name not in _NOT_DRAWN
-        ]
+    def _cell(self, left_out: Collection[str]) -> str:
+        playable = playable_cells(self.history.layout)
+        cells = [name for name in playable if CELLS[name].fault.name not in (*_NOT_DRAWN, *left_out)]
         return self._dice.choices(cells, list(map(_weight, cells)))[0]
 
     def _action(self, verbs: Sequence[str]) -> str:

@@ -12,7 +12,8 @@ from tests.lab.acceptance.matrix.mesh import Mesh, ask_status
 from tests.lab.acceptance.network import ip, shell
 from tests.lab.acceptance.two_data_centres import SERVICE_PREFIX, SITE_TABLES, set_wan, site_of
 
-LATE_S = 5.0
+LATE_S, BUSY_S = 5.0, 3.0
+_OTHER_CLIENTS = 1_000
 CUT = "loss 100%"
 _SESSIONS_END_S = 38.0
 """The page's hold time, and the time in which a gateway acts on a lost route."""
@@ -108,6 +109,20 @@ def power_cut_with_late_routes(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     for _ in power_cut(mesh, victim):
         time.sleep(LATE_S)
         mesh.layout.provider.send_signal(signal.SIGCONT)
+        yield
+
+
+def power_cut_with_busy_bird(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """The standbys' BIRDs get no processor time. Routes in an unused table stand in for a large failover."""
+    standbys = mesh.others(victim)
+    routes = [f"route add blackhole 10.200.{n // 256}.{n % 256} table 200" for n in range(_OTHER_CLIENTS)]
+    for each in standbys:
+        each.signal("bird", signal.SIGSTOP)
+        ip(each.name, *routes, "route flush table 200")
+    for _ in power_cut(mesh, victim):
+        time.sleep(BUSY_S)
+        for each in standbys:
+            each.signal("bird", signal.SIGCONT)
         yield
 
 

@@ -3,8 +3,11 @@
 import contextlib
 import math
 import signal
+import socket
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
+from ipaddress import ip_network
 
 from gossipsa.backends.addresses.lan import LanBackend
 from tests.lab.acceptance.deployment import INTERNET
@@ -13,6 +16,7 @@ from tests.lab.acceptance.matrix.mesh import Mesh
 from tests.lab.acceptance.network import shell
 from tests.lab.acceptance.testbed import delay_clients
 from tests.lab.gossipsa_configuration import MESH_PORT
+from tests.lab.namespaces import socket_in
 
 Injection = Callable[[Mesh, Gateway], Iterator[None]]
 
@@ -24,6 +28,7 @@ UPGRADE = "apt-get -qq install --reinstall"
 """dpkg runs the same maintainer scripts for a reinstallation as for an upgrade."""
 
 _LOSSY_S = 8.0
+_SYSLOG_PORT = 514
 _FIREWALL = f"""*filter
 :INPUT DROP
 :FORWARD DROP
@@ -80,6 +85,17 @@ def poweroff(mesh: Mesh, victim: Gateway) -> Iterator[None]:
 
 def reboot(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     _reboot(mesh, victim)
+    yield
+
+
+def reboot_then_send(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """A program on the rebooted gateway sends to each pool. The judge looks for the packets in the clear."""
+    _reboot(mesh, victim)
+    for pool in (ip_network(each.pool) for each in mesh.layout.entrances):
+        family = socket.AF_INET if pool.version == 4 else socket.AF_INET6
+        with socket_in(victim.name, partial(socket.socket, family, socket.SOCK_DGRAM)) as sender:
+            for number in range(1, 5):
+                sender.sendto(b"a log line", (str(pool[number]), _SYSLOG_PORT))
     yield
 
 
