@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import msgspec
 
+from gossipsa.core.conntrack.scope import clients_of
 from gossipsa.core.conntrack.table import ClientFlows, FlowTable
 from gossipsa.core.model.effects import (
     ActivateClient,
@@ -20,7 +21,7 @@ from gossipsa.core.model.effects import (
     TakeAddress,
     WriteFlows,
 )
-from gossipsa.core.model.flows import Flow, source_of
+from gossipsa.core.model.flows import Flow
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.core.replication.replicator import Replicator
@@ -88,14 +89,12 @@ class FlowInstalls:
 
     def delete_unused(self, *, now_ns: int) -> None:
         """Delete the entries of clients that left or never arrived, unless an own client shares them."""
-        client_at = self._replicator.index.with_inner_address
         for entries in (self._written, self._departed):
             for client in [each for each, found in entries.items() if now_ns >= found.until_ns]:
                 flows = tuple(
                     flow
                     for flow in entries.pop(client).flows.values()
-                    if client_at(source_of(flow.original)) is None
-                    and client_at(source_of(flow.reply)) is None
+                    if not clients_of(flow, self._replicator.index)
                 )
                 if flows:
                     self._outbox.do(DeleteFlows(flows=flows))

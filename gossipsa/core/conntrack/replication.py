@@ -10,11 +10,12 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 
 from gossipsa.core.conntrack.delivery import FlowDelivery
+from gossipsa.core.conntrack.forwarded import UnclaimedFlows
 from gossipsa.core.conntrack.installing import FlowInstalls
 from gossipsa.core.conntrack.losses import Loss, Losses
-from gossipsa.core.conntrack.scope import FlowScope
+from gossipsa.core.conntrack.scope import FlowScope, clients_of
 from gossipsa.core.conntrack.table import ClientFlows, FlowTable
-from gossipsa.core.model.flows import AcknowledgeFlows, Flow, FlowUpdate, UpdateFlows, source_of
+from gossipsa.core.model.flows import AcknowledgeFlows, Flow, FlowUpdate, UpdateFlows
 from gossipsa.core.model.inputs import (
     FlowInput,
     FlowListingBegan,
@@ -25,6 +26,7 @@ from gossipsa.core.model.inputs import (
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import AddressSettings
+from gossipsa.core.replication.client_networks import outer_tuple
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
@@ -67,6 +69,7 @@ class FlowReplication:
         """The number of the last `UpdateFlows` message."""
         self._unlisted: dict[ClientId, set[bytes]] = {}
         """During a listing: the flows of owned clients that it has not yet confirmed."""
+        self._unclaimed = UnclaimedFlows()
         self._to_sweep: list[ClientId] = []
 
     def handle(self, event: FlowInput) -> None:
@@ -78,9 +81,11 @@ class FlowReplication:
             case FlowsChanged(flows=flows, ended=ended):
                 self._add_all(flows)
                 for flow in ended:
+                    self._unclaimed.take(flow.reply)
                     for owned in self._owners_of(flow):
                         self._end(owned, flow.original)
             case FlowListingBegan():
+                self._unclaimed = UnclaimedFlows()
                 self._unlisted = {
                     client: {*known.flows, *known.left_out}
                     for client in self.table.clients()
@@ -105,6 +110,8 @@ class FlowReplication:
     def records_acknowledged(self, replica: GatewayInstance, clients: Iterable[ClientId]) -> None:
         """Send a replica the flows of the clients whose records it has just got."""
         for client in clients:
+            if self._unclaimed:
+                self._claim(client)
             if self.table.get(client) is None or (owned := self._replicator.get(client)) is None:
                 continue
             for other, delivery in self._deliveries.items():
@@ -153,19 +160,21 @@ class FlowReplication:
     # The owner's side
 
     def _owners_of(self, flow: Flow) -> list[OwnedRecord]:
-        """Return the owned clients at the two ends of a flow."""
-        client_at = self._replicator.index.with_inner_address
-        owners = []
-        for packed in (flow.original, flow.reply):
-            client = client_at(source_of(packed))
-            if client is not None and (owned := self._replicator.get(client)) is not None:
-                owners.append(owned)
-        return owners
+        found = map(self._replicator.get, clients_of(flow, self._replicator.index))
+        return [owned for owned in found if owned is not None]
 
     def _add_all(self, flows: Iterable[Flow]) -> None:
         for flow in flows:
-            for owned in self._owners_of(flow):
+            if not (owners := self._owners_of(flow)):
+                self._unclaimed.add(flow)
+            for owned in owners:
                 self._add(owned, flow)
+
+    def _claim(self, client: ClientId) -> None:
+        """Add the flow of a client's tunnel, if it was reported before the client connected or roamed."""
+        owned = self._replicator.get(client)
+        if owned is not None and (flow := self._unclaimed.take(outer_tuple(owned.record.state))) is not None:
+            self._add(owned, flow)
 
     def _add(self, owned: OwnedRecord, flow: Flow) -> None:
         client, state, original = owned.record.client, owned.record.state, flow.original

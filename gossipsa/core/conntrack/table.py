@@ -26,7 +26,7 @@ class ClientFlows(msgspec.Struct, gc=False):
     left_out: set[bytes] = set()
     """On the owner: the original tuples of flows that are not replicated, up to the limit for a client."""
     uses_nat: bool = False
-    """True once one of the flows has had a translated address."""
+    """True once one of the flows has been translated."""
     epoch: Epoch | None = None
     """On a replica: the epoch of the owner's last complete copy."""
     scope: FlowScope | None = None

@@ -1,7 +1,8 @@
-"""The inner addresses of clients: their virtual IPs, and the networks behind them."""
+"""The addresses by which flows belong to clients: the networks behind them, and their tunnels' ends."""
 
 from __future__ import annotations
 
+from gossipsa.core.model.flows import UDP
 from gossipsa.core.replication.client_index import ClientIndex
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
@@ -32,6 +33,13 @@ def networks_behind(state: ClientState | None) -> tuple[Network, ...]:
                     shape = (network.max_prefixlen // 8, host_bits)
                     found[shape, int(network.network_address) >> host_bits] = None
     return tuple(found)
+
+
+def outer_tuple(state: ClientState) -> bytes:
+    """Return the flow tuple of the UDP packets that the gateway sends to a client, before NAT."""
+    local, remote = state.ike_sa.local, state.ike_sa.remote
+    ports = local.port.to_bytes(2) + remote.port.to_bytes(2)
+    return UDP.to_bytes() + local.address.packed + remote.address.packed + ports
 
 
 class NetworkOwners:

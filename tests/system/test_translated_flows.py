@@ -1,0 +1,21 @@
+"""NAT before IPsec and a forwarded IKE port survive moves, although only one end of each flow sends."""
+
+import pytest
+
+pytestmark = pytest.mark.lab
+
+
+@pytest.fixture
+def found(run_scenario):
+    return run_scenario("translated_flows", timeout_s=300)
+
+
+def test_both_flows_survive_every_move(found):
+    steps = ("before", "move", "failback", "power cut")
+    assert found["delivered"] == {step: ["partner", "laptop"] for step in steps}
+    assert (found["losses"], found["firewall_findings"]) == ([], [])
+
+
+def test_no_session_is_lost_and_no_packet_is_unencrypted(found):
+    fates = [fate for step in found["steps"].values() for fate in step.values()]
+    assert {(each["handshakes"], each["clear"], each["reused"]) for each in fates} == {(0, 0, 0)}
