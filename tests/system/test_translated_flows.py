@@ -13,7 +13,12 @@ def found(run_scenario):
 def test_both_flows_survive_every_move(found):
     steps = ("before", "move", "failback", "power cut")
     assert found["delivered"] == {step: ["partner", "laptop"] for step in steps}
-    assert (found["losses"], found["firewall_findings"]) == ([], [])
+    assert found["losses"] == []
+
+
+def test_doctor_names_only_the_rule_whose_flows_would_be_lost(found):
+    (cause,) = found["firewall_findings"]
+    assert cause.endswith("until this side sends: `-A POSTROUTING -o vti3 -j MASQUERADE`")
 
 
 def test_no_session_is_lost_and_no_packet_is_unencrypted(found):

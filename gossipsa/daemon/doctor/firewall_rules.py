@@ -1,4 +1,4 @@
-"""Lists the host's forwarding, source NAT and input rules, as iptables-save and nft print them."""
+"""Lists the host's forwarding, NAT and input rules, as iptables-save and nft print them."""
 
 from __future__ import annotations
 
@@ -16,8 +16,11 @@ _TIMEOUT_S = 10.0
 _IPTABLES_ADDRESS = re.compile(r"(! )?(?:-([sd])|-m iprange --(s)rc-range|-m iprange --(d)st-range) (\S+)")
 _IPTABLES_TARGET = re.compile(r"(?:^| )-[jg] (\S+).*")
 _NFT_ADDRESS = re.compile(r"\bip6? ([sd])addr (!= )?(\{[^}]*\}|\S+)")
-_NFT_VERDICT = re.compile(r"\b(?:(accept|drop|reject|return|masquerade|snat)\b|(?:jump|goto) (\S+)).*")
-_NFT_HOOK = re.compile(r"type (filter hook forward|nat hook postrouting) .*?(policy drop;)?$")
+_NFT_VERDICT = re.compile(
+    r"\b(?:(accept|drop|reject|return|masquerade|[sd]nat(?=.* to )|redirect(?= to | *$))\b"
+    r"|(?:jump|goto) (\S+)).*"
+)
+_NFT_HOOK = re.compile(r"type (filter hook forward|nat hook (?:pre|post)routing) .*?(policy drop;)?$")
 _NFT_INPUT_HOOK = re.compile(r"type (filter hook input) .*?(policy drop;)?$")
 _NOISE = re.compile(r'(?:-m comment --)?\bcomment (?:"[^"]*"|\S+)|\bcounter(?: packets \d+ bytes \d+)?')
 _NFT_FAMILIES = {"ip": (4,), "ip6": (6,), "inet": (4, 6)}
@@ -50,7 +53,7 @@ class FirewallRule:
 
 @dataclass(slots=True, kw_only=True)
 class FirewallHook:
-    """A base chain that filters packets or applies source NAT, with the chains of its table."""
+    """A base chain that filters packets or applies NAT, with the chains of its table."""
 
     program: str
     """The command that edits it, such as `iptables-legacy -t nat`."""
@@ -72,7 +75,7 @@ def list_firewall(*, is_input: bool = False) -> tuple[list[FirewallHook], list[s
     """The hooks of legacy iptables and of nftables, and why any listing failed.
 
     Args:
-        is_input: list the filters of the host's own packets, instead of those for forwarding and source NAT.
+        is_input: list the filters of the host's own packets, instead of those for forwarding and NAT.
     """
     hooks: list[FirewallHook] = []
     failures: list[str] = []
@@ -99,8 +102,12 @@ def iptables_hooks(
     """The hooks in the output of iptables-save."""
     for table in re.split(r"^\*", text, flags=re.MULTILINE)[1:]:
         name = table.partition("\n")[0]
-        chain = "INPUT" if is_input else "POSTROUTING" if name == "nat" else "FORWARD"
-        if name == "filter" or (name == "nat" and not is_input):
+        chains = (
+            {"filter": ["INPUT"]}
+            if is_input
+            else {"filter": ["FORWARD"], "nat": ["POSTROUTING", "PREROUTING"]}
+        )
+        for chain in chains.get(name, ()):
             yield FirewallHook(
                 program=f"{program} -t {name}",
                 versions=(version,),

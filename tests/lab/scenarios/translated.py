@@ -8,7 +8,7 @@ from functools import partial
 
 from tests.lab.namespaces import socket_in
 from tests.lab.site_pair.pair import Pair
-from tests.lab.site_pair.tunnels import OFFICE, SERVER, SERVICE, Tunnel
+from tests.lab.site_pair.tunnels import OFFICE, SERVER, SERVICE, Tunnel, routed
 
 _NAT = "iptables-legacy -t nat -A"
 _PARTNER, _LAPTOP, _PORT = "172.20.1.1", "172.20.2.1", 7000
@@ -29,6 +29,8 @@ _TUNNELS = (
         f"iptables-legacy -A INPUT -s {SERVICE} -p udp ! --sport 4501 -j DROP",
         flows=[],
     ),
+    # This tunnel stays down. Its flows would not be replicated, which `doctor` must say.
+    routed("cloud", 3, "vti", setup=f"{_NAT} POSTROUTING -o vti3 -j MASQUERADE", peer_child="", flows=[]),
 )
 
 

@@ -2,18 +2,35 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Iterator, Mapping
-from ipaddress import ip_address, ip_network
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
-from gossipsa.daemon.doctor.comparison import pool_bounds
-from gossipsa.daemon.doctor.firewall_rules import FirewallHook, FirewallRule
+from gossipsa.daemon.doctor.firewall_rules import FirewallHook
+from gossipsa.daemon.features.conntrack.nat_rules import Fate, fate_of, is_taken
 from gossipsa.examination import Check, Finding, GatewayDigest, named, warning
-from gossipsa.identifiers import IpAddress
 
 _STATE_WORDS = frozenset({"--ctstate", "--state", "--ctstatus", "ct"})
-_SNAT_TO = re.compile(r"(?:--to-source|\bsnat(?: ip6?)? to) (\S+)")
-_NAT_ADDRESS = re.compile(r"\d+(?:\.\d+){3}|(?<=\[)[0-9a-f:]+(?=\])|[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*")
+_LOSSES = {
+    Fate.FIXED_SOURCE: (
+        "translates clients to an address that stays on this gateway, so those connections break in a "
+        "failover",
+        "use SNAT to an address that `nat` under [addresses] moves with the service address",
+    ),
+    Fate.FIXED_IKE_ADDRESS: (
+        "leads tunnels to an address that stays on this gateway, so they do not follow the service address",
+        "change only the port, as with `-j DNAT --to-destination :4500`",
+    ),
+    Fate.OTHER_DESTINATION: (
+        "translates the destination of clients' connections. Those are not replicated, and may stall after a "
+        "failover until the client sends",
+        "let clients connect to the real address, or to one that moves with the service address",
+    ),
+    Fate.UNNAMED_NETWORK: (
+        "translates connections into a tunnel whose remote selector is all addresses. Those are not "
+        "replicated, and may stall after a failover until this side sends",
+        "name the peer's networks in `remote_ts`",
+    ),
+}
+"""The cause and the remedy."""
 _SEE = "see docs/client-routes.md"
 
 
@@ -33,8 +50,7 @@ def compare_nat(gateways: Mapping[str, GatewayDigest], *, own: str) -> Iterator[
     for home, digest in sorted(gateways.items()):
         for address in digest.service_addresses:
             for name, other in sorted(gateways.items()):
-                is_standby = any(_is_in(address, network) for network in other.takes or ())
-                if is_standby and other.nat.get(address, ()) != digest.nat.get(address, ()):
+                if is_taken(address, other) and other.nat.get(address, ()) != digest.nat.get(address, ()):
                     yield warning(
                         Check.ADDRESSES,
                         f"its NAT addresses for service address {address} differ from those of {home}, so "
@@ -45,67 +61,39 @@ def compare_nat(gateways: Mapping[str, GatewayDigest], *, own: str) -> Iterator[
 
 
 def check_connections(
-    hooks: Iterable[FirewallHook], gateways: Mapping[str, GatewayDigest], *, own: str
+    hooks: Iterable[FirewallHook],
+    gateways: Mapping[str, GatewayDigest],
+    *,
+    own: str,
+    catch_all_links: Collection[str] = (),
 ) -> Iterator[Finding]:
-    """Report this host's rules that depend on state which would not reach a client's next owner."""
-    ours = gateways[own]
+    """Report this host's rules that depend on state which would not reach a client's next owner.
+
+    Args:
+        catch_all_links: the interfaces of tunnels whose remote selector is all addresses.
+    """
     without = [
         name
         for name, digest in sorted(gateways.items())
         if not digest.replicates_connections and (name == own or digest.charon_version)
     ]
     for hook in hooks:
-        rules = [rule for rule in hook.rules() if _is_stateful(hook, rule, gateways)]
         where = f"chain {hook.chain} ({hook.program})"
-        if rules and without:
+        by_fate: dict[Fate, list[str]] = {}
+        for rule in hook.rules():
+            if hook.is_nat:
+                fate = fate_of(rule, gateways, own=own, catch_all_links=catch_all_links)
+            else:
+                fate = Fate.REPLICATED if rule.conditions & _STATE_WORDS else Fate.UNRELATED
+            by_fate.setdefault(fate, []).append(f"`{rule.text}`")
+        if without and (rules := by_fate.get(Fate.REPLICATED)):
             yield warning(
                 Check.FIREWALL,
-                f"{where} {'applies source NAT' if hook.is_nat else 'filters by connection state'}, but "
+                f"{where} {'applies NAT' if hook.is_nat else 'filters by connection state'}, but "
                 f"connections are not replicated by {named(without)}: open connections can break in a "
-                "failover to or from there",
+                f"failover to or from there: {named(rules)}",
                 f"remove `replicate = false` under [connections] there; {_SEE}",
             )
-        if fixed := [f"`{rule.text}`" for rule in rules if hook.is_nat and not _is_moving_nat(rule, ours)]:
-            yield warning(
-                Check.FIREWALL,
-                f"{where} translates clients to an address that stays on this gateway, so those connections "
-                f"break in a failover: {named(fixed)}",
-                f"use SNAT to an address that `nat` under [addresses] moves with the service address; {_SEE}",
-            )
-
-
-def _is_stateful(hook: FirewallHook, rule: FirewallRule, gateways: Mapping[str, GatewayDigest]) -> bool:
-    if not hook.is_nat:
-        return bool(rule.conditions & _STATE_WORDS)
-    if rule.target not in ("MASQUERADE", "SNAT"):
-        return False
-    source = rule.addresses.get("s")
-    if source is None or source.networks is None or source.is_negated:
-        return True
-    pools = filter(None, (pool_bounds(text) for each in gateways.values() for text in each.pools.values()))
-    return any(
-        network.version == first.version and int(network[0]) <= int(last) and int(first) <= int(network[-1])
-        for first, last in pools
-        for network in source.networks
-    )
-
-
-def _is_moving_nat(rule: FirewallRule, digest: GatewayDigest) -> bool:
-    """True if a rule translates only to addresses that move, or to a map whose addresses are not known."""
-    target = _SNAT_TO.search(rule.text)
-    if target is None:
-        return rule.target == "SNAT"
-    companions = (*digest.nat.values(), *digest.linked.values(), digest.service_addresses)
-    moving = {address for each in companions for address in each}
-    return all(
-        text in moving or any(_is_in(text, network) for network in digest.takes or ())
-        for text in _NAT_ADDRESS.findall(target[1])
-    )
-
-
-def _is_in(address: str, network: str) -> bool:
-    try:
-        parsed: IpAddress = ip_address(address)
-        return parsed in ip_network(network)
-    except ValueError:
-        return False
+        for fate, (cause, remedy) in _LOSSES.items():
+            if rules := by_fate.get(fate):
+                yield warning(Check.FIREWALL, f"{where} {cause}: {named(rules)}", f"{remedy}; {_SEE}")

@@ -10,7 +10,8 @@ from msgspec.structs import replace
 from gossipsa.daemon.declarations import EventKind
 from gossipsa.daemon.features.conntrack.sysctls import read_sysctl
 from gossipsa.daemon.features.feature import Feature, MeshFacts
-from gossipsa.examination import GatewayDigest, Outcome
+from gossipsa.errors import KernelError
+from gossipsa.examination import Check, GatewayDigest, Outcome, not_checked
 
 if TYPE_CHECKING:
     from gossipsa.daemon.config import Configuration
@@ -80,10 +81,16 @@ class ConnectionsFeature(Feature):
         return replace(digest, replicates_connections=replicates_connections(configuration))
 
     def check_mesh(self, mesh: MeshFacts) -> Iterable[Outcome]:
+        from gossipsa.daemon.features.conntrack.catch_all_links import read_catch_all_links  # noqa: PLC0415
         from gossipsa.daemon.features.conntrack.checks import check_connections, compare_nat  # noqa: PLC0415
 
         yield from compare_nat(mesh.digests, own=mesh.own)
-        yield from check_connections(mesh.firewall, mesh.digests, own=mesh.own)
+        hooks, links = list(mesh.firewall), []
+        try:
+            links = read_catch_all_links() if any(hook.is_nat and hook.table for hook in hooks) else []
+        except KernelError as error:
+            yield not_checked(Check.FIREWALL, reason=f"cannot list the tunnels' interfaces: {error}")
+        yield from check_connections(hooks, mesh.digests, own=mesh.own, catch_all_links=links)
 
 
 def replicates_connections(configuration: Configuration) -> bool:
