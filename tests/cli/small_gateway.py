@@ -35,7 +35,8 @@ STATUS = GatewayStatus(
             site="berlin",
             zone="germany",
             address="192.0.2.20:7946",
-            level=1,
+            level=2,
+            is_older=True,
         ),
     ),
     clients=tuple(

@@ -70,10 +70,10 @@ NOT_DECODERS = {
     **{
         f"gossipsa.core.failover.{name}": "leaves the bytes to `open_message` or `is_authentic`"
         for name in (
-            "_outcome.unserved_clients:UnservedClients.hear_request",
-            "_outcome.stuck_exchanges:StuckExchanges.hear_request",
-            "_ownership.quiet_clients:QuietClients.hear_request",
-            "_ownership.stalled_deletions:StalledDeletions.hear_response",
+            "repair.unserved_clients:UnservedClients.hear_request",
+            "repair.stuck_exchanges:StuckExchanges.hear_request",
+            "ownership.quiet_clients:QuietClients.hear_request",
+            "ends.stalled_deletions:StalledDeletions.hear_response",
         )
     },
     "gossipsa.core.addresses.paths:PathProbes.hear": "looks at a message as `ike-sign-of-life` does",

@@ -22,6 +22,7 @@ U32 = Annotated[int, number((1 << 32) - 1)]
 U64 = Annotated[int, number()]
 Count = Annotated[int, number(1 << 62)]
 MessageId = Annotated[int, number((1 << 32) - 16)]
+GroupClients = Annotated[list[bytes], array(blob(16), 2_048)]
 _LIST_MAX = 256
 
 

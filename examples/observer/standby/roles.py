@@ -17,6 +17,7 @@ from examples.observer.standby.records import (
     ClaimAnswer,
     ClientClaim,
     CounterUpdate,
+    GroupClients,
     Instance,
     Name,
     Ownership,
@@ -104,7 +105,7 @@ class Roles:
                     link.add(sender.gateway, Message.ANSWER_CLAIMS, answer)
             case [Message.CLAIM_GROUP, number, _, _, _, _, clients, *_]:
                 # Section 12.8: as exceptions, the clients are claimed singly.
-                number, clients = read(tuple[U64, list[bytes]], [number, clients])
+                number, clients = read(tuple[U64, GroupClients], [number, clients])
                 link.send(sender.gateway, Message.ANSWER_GROUP_CLAIM, number, False, clients)
             case [Message.ANSWER_CLAIMS, answers, *_]:
                 for each in read(list[ClaimAnswer], answers):
