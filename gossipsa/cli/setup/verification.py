@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 
 import trio
 
+from gossipsa.cli.common.asking import ask
 from gossipsa.cli.operate.verify import render, run_drills, summary
 from gossipsa.cli.setup.mesh import comes_true, examine_mesh, status_of
 from gossipsa.cli.setup.plan.survey import survey_host
@@ -32,6 +33,8 @@ def verify_mesh(configuration: Configuration, move_addresses: Callable[[], None]
         return
     if not comes_true(lambda: any(each.state == "alive" for each in status_of(config).members)):
         raise GossipsaError("failover is not verified: no other gateway is up. Run `gossipsa doctor`")
+    # The daemon would otherwise keep what it found before charon's restart, and alarm the other gateways.
+    ask(config, "doctor", about="fresh")
     mesh = examine_mesh(config)
     if waiting := mesh.with_problem(Code.NO_HA_PLUGIN):
         say(f"Failover is not verified yet: run `gossipsa setup` again on {', '.join(waiting)}.")

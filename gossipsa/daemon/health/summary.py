@@ -27,6 +27,7 @@ from gossipsa.daemon.health.gateway_reasons import (
     published_reasons,
     unheard_peers,
 )
+from gossipsa.daemon.health.joining import allow_for_joining
 from gossipsa.examination import Check, Finding
 from gossipsa.plain_text import form_for, plural
 from gossipsa.status import GatewayStatus, Unserved
@@ -101,7 +102,8 @@ def assess(
         # Without a daemon nothing fails over, whatever the problem is.
         found = [_as_fault(each) if each.check is Check.MESH else each for each in found]
     explained = _with_charon_fault(found)
-    reasons = _merged([*found, *unchecked, *status_reasons(statuses, unserved=unserved, explained=explained)])
+    found += (*unchecked, *status_reasons(statuses, unserved=unserved, explained=explained))
+    reasons = _merged(found if status is None else allow_for_joining(found, status))
     counts = [count_protected(each) for each in statuses]
     members = [member for member in peers(status) if member.is_expected] if status else []
     health = Health(
