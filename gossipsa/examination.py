@@ -163,6 +163,8 @@ class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
     """Like `closed`: what the firewall drops, unless a rule applies that gossipsa does not understand."""
     host_only: tuple[str, ...] | None = None
     """The networks that are routed into a bridge for containers or virtual machines. None if unknown."""
+    spi_range: tuple[int, int] | None = None
+    """`charon.spi_min` and `charon.spi_max`; None if they are not set, or unknown."""
 
     def ignores(self, *items: str) -> bool:
         """True if `[drift] ignore` names one of these items."""

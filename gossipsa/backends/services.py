@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
@@ -111,6 +112,17 @@ def stop(unit: str) -> None:
 def reload(unit: str) -> None:
     """Make a service read its configuration again. Raises GossipsaError."""
     _do("reload", unit)
+
+
+def reload_units() -> None:
+    """Make systemd read the units' files again. No service restarts. Raises GossipsaError."""
+    _do("daemon-reload")
+
+
+def systemd_release() -> tuple[int, int] | None:
+    """Return the installed release, such as (257, 9); None if systemctl cannot be run."""
+    found = re.match(r"systemd (\d+)(?: \(v?\d+\.(\d+))?", _systemctl("--version").stdout)
+    return (int(found[1]), int(found[2] or 0)) if found else None
 
 
 def forget_failures(unit: str) -> None:

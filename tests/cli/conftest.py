@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.daemon.doctor import keepalived
+from gossipsa.daemon.doctor import drop_ins, keepalived
 from tests.backends.strongswan.real_charon import network_namespace
 from tests.cli.gateway_host import Gateway
 from tests.cli.operators import Operator
@@ -60,6 +60,7 @@ def gateway(
     monkeypatch.setenv("SWANCTL_DIR", str(tmp_path / "swanctl"))
     monkeypatch.setattr(keepalived, "CONFIGURATION_FILES", (tmp_path / "keepalived.conf",))
     monkeypatch.setattr(keepalived, "_SYSTEMD", tmp_path / "no-systemd")
+    monkeypatch.setattr(drop_ins, "SYSTEMD_SETTINGS", tmp_path / "systemd")
     with network_namespace():
         subprocess.run(["ip", "-batch", "-"], input=_LINKS, text=True, check=True)
         made = Gateway(tmp_path, Operator(tmp_path, capsys))

@@ -2,8 +2,8 @@
 
 1. Join the mesh. This leaves strongSwan and keepalived alone, and shows which pools other gateways use.
    While keepalived has the addresses, gossipsa runs without them.
-2. Edit strongSwan's files, restart charon and stop keepalived. If the stop or the restart must wait, the
-   edits wait too: a reload of edited files would leave the running charon without its pools.
+2. Write the precautions, edit strongSwan's files, restart charon and stop keepalived. If the stop or the
+   restart must wait, the edits wait too: a reload of edited files would leave charon without its pools.
 """
 
 from __future__ import annotations
@@ -54,6 +54,7 @@ from gossipsa.cli.setup.pools import (
     why_ha_pools,
     with_reservations,
 )
+from gossipsa.cli.setup.precautions import plan_drop_ins, plan_spi_range, write_precautions
 from gossipsa.cli.setup.proposal import propose
 from gossipsa.cli.setup.secret import SetupSecret, decode_secret
 from gossipsa.cli.setup.switch_over import SwitchOver
@@ -63,12 +64,9 @@ from gossipsa.cli.setup.verification import verify_mesh, with_other_groups
 from gossipsa.config_files.input_files import path_exists
 from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.daemon.doctor.charon_checks import check_known_crash
-from gossipsa.daemon.doctor.host_facts import read_offload_modules
-from gossipsa.daemon.doctor.precautions import check_precautions
 from gossipsa.daemon.features.routed.checks import check_routing, is_routed
 from gossipsa.daemon.state.state_files import read_gateways
 from gossipsa.errors import ConfigurationError, GossipsaError
-from gossipsa.examination import Finding
 from gossipsa.key_files import take_text
 from gossipsa.wire.enrolment import Invitation
 from gossipsa.wire.enrolment_key import enrol
@@ -99,7 +97,7 @@ class GatewaySetup:
             self._secret.shared_pools if self._secret else {}
         )
         self._pools: Pools = {}
-        self._why_ha = ""
+        self._why_ha = self._spi_range = ""
         self._backup = Backup(self._config)
         self._addresses = AddressPlan(arguments, is_new=self._identity is None)
         self._switch: SwitchOver | None = None
@@ -230,6 +228,9 @@ class GatewaySetup:
             # A reload is enough for the remaining edits.
             self._restarts = _needs_restart(survey, plan, planned)
             strongswan_edits.accept_service_addresses(plan, survey, planned, self._linked)
+            ranges = {each: mesh.spi_ranges.get(each) for each in others}
+            self._spi_range = plan_spi_range(plan, survey, self._labels.name, ranges)
+        plan_drop_ins(plan, survey.settings, planned)
         if plan.steps:
             raise ConfigurationError("\n  ".join(["do this first, and run this command again:", *plan.steps]))
         plan.warnings += self._warnings(survey, planned)
@@ -243,9 +244,6 @@ class GatewaySetup:
             yield f"the pools move to charon's ha plugin, because {self._why_ha}. See docs/pools.md."
         yield from self._addresses.warnings
         yield from (f"{each.cause}; {each.remedy}." for each in check_routing(planned))
-        for each in check_precautions(planned, survey.settings, read_offload_modules()):
-            cause = each.cause if isinstance(each, Finding) else f"not checked: {each.reason}"
-            yield f"{cause}; {each.remedy}."
         if self._restarts:
             yield from restart_warnings(survey)
         if planned.charon is not None and (self._restarts or self._identity is None):
@@ -280,9 +278,10 @@ class GatewaySetup:
         for pool, network in self._pools.items():
             if pool not in self._options.pools:
                 yield f"Lease {network} ({network.num_addresses - 2:,} virtual IPs) from pool {pool}."
-        for each in plan.files:
+        for each in (*plan.files, *plan.precautions):
             if each.is_changed:
-                yield f"{'Create' if each.old is None else 'Back up and edit'} {each.file}:"
+                when = f", which takes effect {each.takes_effect}" if each in plan.precautions else ""
+                yield f"{'Create' if each.old is None else 'Back up and edit'} {each.file}{when}:"
                 yield from (f"  {change.setting}" for change in each.changes)
         is_up = is_running(self._config)
         if self._has_systemd and (plan.files[0].is_changed or not is_up or self._renews_identity()):
@@ -342,10 +341,14 @@ class GatewaySetup:
 
     def _switch_over(self, configuration: Configuration, mesh: Mesh) -> str | None:
         """The second stage. Returns what the operator must do to finish it, if anything."""
+        survey = survey_host(configuration.charon.vici_path if configuration.charon else None)
+        shown, shown_range = self._pools, self._spi_range
+        plan, planned = self._plan(survey, mesh)
+        if self._spi_range not in ("", shown_range):
+            say(f"To avoid the other gateways' ranges, this one takes the SPIs {self._spi_range}.")
+        write_precautions(plan.precautions, self._backup)
         if configuration.charon is None:
             return None
-        survey, shown = survey_host(configuration.charon.vici_path), self._pools
-        plan, planned = self._plan(survey, mesh)
         for name, network in self._pools.items() - shown.items():
             say(f"Another gateway has that part of pool {name}, so this one leases {network}.")
         for line in self._addresses.homes(mesh, planned):

@@ -13,6 +13,7 @@ from gossipsa.cli.common.asking import ask, ask_summary
 from gossipsa.config_files.input_files import path_exists
 from gossipsa.daemon.admin.admin_client import DaemonUnreachableError
 from gossipsa.daemon.config import Configuration
+from gossipsa.daemon.doctor.spi_ranges import SpiRange
 from gossipsa.daemon.finding_codes import Code
 from gossipsa.daemon.state.state_files import read_gateways
 from gossipsa.examination import Examination
@@ -37,6 +38,12 @@ class Mesh:
         """The pools of each other gateway; None if they are unknown."""
         digests = {name: each.digest for name, each in self.examinations.items()}
         known = {name: tuple(each.pools.values()) for name, each in digests.items() if each.charon_version}
+        return {each.name: known.get(each.name) for each in self.others}
+
+    @property
+    def spi_ranges(self) -> dict[str, SpiRange | None]:
+        """The range of each other gateway; None if it has none, or that is unknown."""
+        known = {name: each.digest.spi_range for name, each in self.examinations.items()}
         return {each.name: known.get(each.name) for each in self.others}
 
     def with_problem(self, code: Code) -> list[str]:

@@ -27,7 +27,7 @@ from gossipsa.wire.signing import SIGNATURE_BYTES, SigningKey
 from gossipsa.wire.trust import TrustList
 
 _INVITATIONS = "(invitations)"
-"""Revoking any name closes the earlier invitations, also on version 0.4.0. This name expels no gateway."""
+"""Revoking any name closes the earlier invitations. This name expels no gateway."""
 
 
 def change_trust(arguments: argparse.Namespace) -> None:

@@ -86,7 +86,12 @@ class Undo:
 
     def run(self) -> None:
         """Raises GossipsaError if a step fails, or the operator must do something to finish."""
-        if not (self._configuration or self._files.concern_charon or self._starts_keepalived):
+        if not (
+            self._configuration
+            or self._files.concern_charon
+            or self._files.drop_ins
+            or self._starts_keepalived
+        ):
             say(_KEEPALIVED_WAITS if self._owes_keepalived else "Nothing to undo.")
             return
         if self._drains:

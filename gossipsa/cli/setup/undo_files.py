@@ -1,4 +1,4 @@
-"""Plans, shows and writes strongSwan's files for `gossipsa setup --undo`."""
+"""Plans, shows and writes strongSwan's files and systemd's drop-ins for `gossipsa setup --undo`."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+from gossipsa.backends import services
 from gossipsa.backends.strongswan.files.configuration_file import find_file, read_settings
 from gossipsa.backends.strongswan.files.pool_listing import HA_POOLS
 from gossipsa.cli.setup.backup import Backup
@@ -13,6 +14,7 @@ from gossipsa.cli.setup.plan.charon_plan import own_file
 from gossipsa.cli.setup.plan.plan import FilePlan, read_if_present
 from gossipsa.cli.setup.plan.survey import HostSurvey
 from gossipsa.cli.setup.pools import stored_shared_pools
+from gossipsa.cli.setup.precautions import own_drop_ins, remove_drop_in
 from gossipsa.cli.setup.reversal import difference, reverse
 from gossipsa.cli.setup.strongswan_edits import ATTR
 from gossipsa.config_files.input_files import path_exists
@@ -37,17 +39,19 @@ class UndoFiles:
         }
         ours = {*pools, *map(str, configuration.gateway.addresses.named if configuration else ())}
         self._edits = backup.edits()
+        self.drop_ins = own_drop_ins()
+        whole = {each.resolve() for each in (own, config, *self.drop_ins)}
         self._plans = [
             FilePlan(file=file, old=text, new=reverse(edits, text, ours), keeps_format=True)
             for file, edits in self._edits.items()
-            if file not in (own.resolve(), config.resolve()) and (text := read_if_present(file)) is not None
+            if file not in whole and (text := read_if_present(file)) is not None
         ]
         self.concern_charon = bool(self._removed) or any(each.is_changed for each in self._plans)
         for name, network in pools.items():
             self._require_pool(survey, name, network)
 
     def describe(self) -> Iterator[str]:
-        for file in self._removed:
+        for file in (*self._removed, *self.drop_ins):
             yield f"Move {file} to the backup."
         for each in self._plans:
             first = self._edits[each.file][0]
@@ -59,10 +63,14 @@ class UndoFiles:
                 yield from _shown(first.before, each.new)
 
     def apply(self) -> None:
-        """Raises ConfigurationError."""
+        """Raises GossipsaError."""
         self._backup.write(self._plans)
         for file in self._removed:
             self._backup.remove(file)
+        for file in self.drop_ins:
+            remove_drop_in(file, self._backup)
+        if services.has_systemd(services.GOSSIPSA_UNITS[0]):
+            services.reload_units()
 
     def _below(self, prefix: str) -> dict[str, str]:
         return {

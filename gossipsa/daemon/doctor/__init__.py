@@ -6,6 +6,7 @@ Start with `examine`, which checks one gateway. `mesh_diagnosis` combines the re
 - Facts: `host_facts`, `charon_facts`, `interfaces`, `firewall_rules`, `keepalived`, `processes`.
 - Checks: the `*_checks` modules, `forecast_check`, `frr`, `comparison` (between gateways), and each
   feature's `checks`. They share the wording in `remedies`.
+- What `gossipsa setup` can add: `precautions` (with `networkd`, `key_memory`, `drop_ins`), `spi_ranges`.
 - Checks that could not run: `charon_coverage`.
 
 To add a check, yield a `warning` or a `problem` from the module for its subject, such as `host_checks`.

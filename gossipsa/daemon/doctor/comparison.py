@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from gossipsa.daemon.doctor.input_checks import compare_closed_ports
 from gossipsa.daemon.doctor.login_checks import compare_authorities
 from gossipsa.daemon.doctor.site_checks import missing_vti
+from gossipsa.daemon.doctor.spi_ranges import compare_spi_ranges
 from gossipsa.examination import Check, Finding, GatewayDigest, named, problem, warning
 from gossipsa.identifiers import IpAddress
 
@@ -39,6 +40,7 @@ def compare(gateways: Digests, *, own: str, is_complete: bool = True) -> Iterato
         *_compare_vtis(gateways),
         *_compare_algorithms(with_charon),
         *_compare_pools(with_charon),
+        *compare_spi_ranges(with_charon),
         *_compare_service_addresses(gateways, is_complete=is_complete),
     ):
         yield replace(finding, gateway="") if finding.gateway == own else finding

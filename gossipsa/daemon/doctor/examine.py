@@ -45,6 +45,7 @@ from gossipsa.daemon.doctor.remedies import RUN_INIT
 from gossipsa.daemon.doctor.route_checks import INSTALL_ROUTES, check_site_routes
 from gossipsa.daemon.doctor.seed_checks import check_seed_names
 from gossipsa.daemon.doctor.site_checks import check_sites, marked_children, read_children
+from gossipsa.daemon.doctor.spi_ranges import check_spi_range, configured_range
 from gossipsa.daemon.doctor.swanctl_checks import check_configured_children
 from gossipsa.daemon.features.registry import FEATURES
 from gossipsa.errors import ConfigurationError, KernelError, PeerError
@@ -227,6 +228,7 @@ def _examine_charon(host: HostFacts, configuration: Configuration, survey: Surve
     survey.add(check_forecast(charon.configuration, charon.plugins))
     if settings is not None:
         survey.add(check_policy_hashing(settings, ike_sas=charon.ike_sas, kernel=os.uname().release))
+        survey.add(check_spi_range(charon))
         survey.add(check_route_dumps(settings, ike_sas=charon.ike_sas))
         survey.add(check_route_events(settings, ike_sas=charon.ike_sas))
         survey.add(check_charon_on_host(host, configuration, settings))
@@ -309,4 +311,5 @@ def _with_charon(digest: GatewayDigest, charon: CharonFacts, ours: CharonSetting
         ),
         algorithms=tuple(sorted(charon.algorithms & _SUPPORTED)),
         ike_ports=ike_ports(charon.configuration.settings) if charon.has_known_settings else (),
+        spi_range=configured_range(charon.configuration.settings) if charon.has_known_settings else None,
     )

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
+from gossipsa.backends import services
 from gossipsa.config_files.input_files import file_bytes, is_directory, is_file, path_exists
 from gossipsa.daemon.doctor.processes import is_running
 from gossipsa.plain_text import saved_text
@@ -25,7 +26,9 @@ _BOOLEANS = {
     **dict.fromkeys(("0", "no", "n", "false", "f", "off"), "no"),
 }
 _KEPT = {"static": "static", **dict.fromkeys(("dhcp", "dynamic"), "dynamic")}
-_KEPT |= dict.fromkeys(("dhcp-on-stop", "dynamic-on-stop"), "no")
+_KEPT |= dict.fromkeys(("dhcp-on-stop", "dynamic-on-stop"), "dynamic-on-stop")
+_DELETES_ROUTES_DESPITE_KEEP = frozenset((257, patch) for patch in range(4))
+"""The releases in which `KeepConfiguration=yes` does not protect routes."""
 
 _Assignment = tuple[str, str]
 """`Section.Key`, and the value."""
@@ -37,29 +40,30 @@ class Link(NamedTuple):
     file: Path
     """Its .network file."""
     keeps: str
-    """`KeepConfiguration`: no, static, dynamic or yes."""
+    """`KeepConfiguration`: no, static, dynamic, dynamic-on-stop or yes."""
 
 
 class Networkd(NamedTuple):
     links: Mapping[str, Link]
-    """By name, those at whose configuration networkd deletes what it does not know."""
+    """By name."""
     deletes_routes: bool
     deletes_rules: bool
 
 
 def read_networkd() -> Networkd | None:
-    """None if networkd is not running, or deletes nothing. Raises OSError."""
+    """None if networkd is not running, or manages no link. Raises OSError."""
     if not is_running(_PROCESS):
         return None
-    links = {name: link for name, link in _managed_links() if link.keeps != "yes"}
-    if not links:
+    if not (links := dict(_managed_links())):
         return None
+    cleans = any(link.keeps != "yes" for link in links.values())
     main = [file for each in _DIRECTORIES if path_exists(file := each / "networkd.conf")][:1]
     settings = _assignments([*main, *_drop_ins("networkd.conf.d")])
     return Networkd(
         links,
-        deletes_routes=_last(settings, "Network.ManageForeignRoutes") != "no",
-        deletes_rules=_last(settings, "Network.ManageForeignRoutingPolicyRules") != "no",
+        deletes_routes=_last(settings, "Network.ManageForeignRoutes") != "no"
+        and (cleans or services.systemd_release() in _DELETES_ROUTES_DESPITE_KEEP),
+        deletes_rules=cleans and _last(settings, "Network.ManageForeignRoutingPolicyRules") != "no",
     )
 
 

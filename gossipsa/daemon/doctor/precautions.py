@@ -1,4 +1,4 @@
-"""Checks the host settings that the manual asks for: those of systemd-networkd, and ESP offload."""
+"""Checks systemd-networkd's settings, the limits of charon's unit, and ESP offload."""
 
 from __future__ import annotations
 
@@ -14,25 +14,34 @@ from gossipsa.backends.netlink.framing import NETLINK_ROUTE
 from gossipsa.backends.netlink.sockets import RequestSocket
 from gossipsa.backends.strongswan.files.configuration_file import is_enabled
 from gossipsa.daemon.config import Configuration
+from gossipsa.daemon.doctor.drop_ins import DropIn
+from gossipsa.daemon.doctor.key_memory import check_key_memory
 from gossipsa.daemon.doctor.networkd import Networkd, read_networkd
 from gossipsa.errors import KernelError
-from gossipsa.examination import Check, Finding, Outcome, named, not_checked, warning
+from gossipsa.examination import Check, Outcome, named, not_checked, warning
 from gossipsa.identifiers import IpAddress, IpNetwork
 
 _ANSWER_WAIT_S = 5.0
 _ByLink = dict[str, list[IpAddress | IpNetwork]]
-_DROP_IN = "zz-gossipsa.conf"
-"""The drop-in whose name sorts last takes precedence."""
-_RESTART = "run `systemctl restart systemd-networkd`"
 
 
 def check_precautions(
     configuration: Configuration, settings: Mapping[str, str], offload_modules: Iterable[str]
 ) -> Iterator[Outcome]:
     """`settings` are those of strongswan.conf. Blocks."""
+    for each in missing_precautions(configuration, settings, offload_modules):
+        yield each.finding if isinstance(each, DropIn) else each
+
+
+def missing_precautions(
+    configuration: Configuration, settings: Mapping[str, str], offload_modules: Iterable[str]
+) -> Iterator[DropIn | Outcome]:
+    """Like `check_precautions`, with the drop-ins that are missing in the place of their warnings."""
     if configuration.xfrm is None:
         return
     yield from _check_offload(offload_modules)
+    if configuration.charon is not None:
+        yield from check_key_memory()
     try:
         if (networkd := read_networkd()) is not None:
             yield from _check_routes(networkd, settings)
@@ -50,7 +59,7 @@ def _check_offload(modules: Iterable[str]) -> Iterator[Outcome]:
     lists = (f"/lib/modules/{os.uname().release}/modules.builtin", "/proc/kallsyms")
     if not any(os.access(each, os.R_OK) for each in lists):
         reason = f"cannot tell whether the kernel has ESP offload: {' and '.join(lists)} are unreadable"
-        yield not_checked(Check.KERNEL, reason=reason, remedy="see docs/production.md")
+        yield not_checked(Check.KERNEL, reason=reason, remedy="see docs/internals/known-races.md")
         return
     for module in modules:
         yield warning(
@@ -64,7 +73,7 @@ def _check_offload(modules: Iterable[str]) -> Iterator[Outcome]:
         )
 
 
-def _check_routes(networkd: Networkd, settings: Mapping[str, str]) -> Iterator[Finding]:
+def _check_routes(networkd: Networkd, settings: Mapping[str, str]) -> Iterator[DropIn]:
     """Rules and the routes of guards belong to no link, so networkd deletes them for any of its links."""
     needed = {}
     if networkd.deletes_routes:
@@ -73,26 +82,25 @@ def _check_routes(networkd: Networkd, settings: Mapping[str, str]) -> Iterator[F
     if networkd.deletes_rules and installs_routes and settings.get("charon.routing_table") != "0":
         needed["ManageForeignRoutingPolicyRules=no"] = "charon's routing rule"
     if needed:
-        lines = ", ".join(f"`{each}`" for each in ("[Network]", *needed))
-        yield warning(
-            Check.KERNEL,
-            f"systemd-networkd deletes {' and '.join(needed.values())} when it restarts",
-            f"write the lines {lines} to /etc/systemd/networkd.conf.d/{_DROP_IN}, and {_RESTART}",
-        )
+        cause = f"systemd-networkd deletes {' and '.join(needed.values())} when it restarts"
+        yield DropIn("networkd.conf", ("[Network]", *needed), Check.KERNEL, cause)
 
 
-def _check_addresses(networkd: Networkd, addresses: _ByLink) -> Iterator[Finding]:
+def _check_addresses(networkd: Networkd, addresses: _ByLink) -> Iterator[DropIn]:
     for name, link in networkd.links.items():
         # gossipsa's IPv6 addresses are deprecated, which makes them dynamic ones for networkd.
-        kinds = {each: "static" if each.version == 4 else "dynamic" for each in addresses.get(name, ())}
-        if lost := [str(each) for each, kind in kinds.items() if kind != link.keeps]:
-            value = "static" if link.keeps == "no" and "dynamic" not in kinds.values() else "yes"
-            yield warning(
-                Check.ADDRESSES,
-                f"systemd-networkd deletes {named(lost)} from {name} when it restarts",
-                f"write the lines `[Network]`, `KeepConfiguration={value}` to "
-                f"/etc/systemd/network/{link.file.name}.d/{_DROP_IN}, and {_RESTART}",
-            )
+        for version, kind in ((4, "static"), (6, "dynamic")):
+            lost = [str(each) for each in addresses.get(name, ()) if each.version == version]
+            if lost and link.keeps not in (kind, "yes"):
+                value = "static" if (version, link.keeps) == (4, "no") else "yes"
+                is_harmless = value == "static" or link.keeps == "dynamic"
+                yield DropIn(
+                    f"network/{link.file.name}",
+                    ("[Network]", f"KeepConfiguration={value}"),
+                    Check.ADDRESSES,
+                    f"systemd-networkd deletes {named(lost)} from {name} when it restarts",
+                    side_effect="" if is_harmless else f"{name} would keep an expired DHCP lease",
+                )
 
 
 async def _addresses_by_link(configuration: Configuration) -> _ByLink:

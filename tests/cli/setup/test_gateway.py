@@ -327,11 +327,14 @@ def test_precautions_are_checked_before_anything_changes(gateway, monkeypatch):
     monkeypatch.setattr(_networkd, "_DIRECTORIES", ())
     monkeypatch.setattr(_networkd, "is_running", lambda name: True)
     printed = run(gateway, f"{FIRST} --dry-run", status=0)
-    for words in (
-        "module esp4_offload",
-        "ManageForeignRoutes=no",
-        "192.0.2.100 from wan",
-        "KeepConfiguration=static",
+    assert re.search("warning: .*module esp4_offload", printed)
+    for file, setting in (
+        ("networkd.conf", "ManageForeignRoutes=no"),
+        ("wan.network", "KeepConfiguration=static"),
     ):
-        assert re.search(f"warning: .*{words}", printed)
-    assert "10.0.0.100 from" not in printed
+        assert (
+            f"{file}.d/zz-gossipsa.conf, which takes effect when systemd-networkd next starts:\n  {setting}"
+            in printed
+        )
+    assert not (root / "systemd").exists()
+    assert printed.count("KeepConfiguration") == 1

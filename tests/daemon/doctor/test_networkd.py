@@ -11,13 +11,21 @@ from pathlib import Path
 
 import pytest
 
+from gossipsa.backends import services
+from gossipsa.cli.setup.backup import Backup
+from gossipsa.cli.setup.plan.plan import Plan
+from gossipsa.cli.setup.plan.survey import survey_host
+from gossipsa.cli.setup.precautions import plan_drop_ins, write_precautions
+from gossipsa.cli.setup.undo_files import UndoFiles
 from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.doctor import networkd as reader
 from gossipsa.daemon.doctor.precautions import check_precautions
 
 NETWORKD = Path("/lib/systemd/systemd-networkd")
 pytestmark = pytest.mark.skipif(os.geteuid() != 0 or not NETWORKD.exists(), reason="needs root and networkd")
 
 HOST = """set -e
+export STRONGSWAN_CONF=/run/strongswan.conf SWANCTL_DIR=/run/swanctl
 mount -t tmpfs none /run; mount -t tmpfs none /etc/systemd; mount -t sysfs none /sys
 install -d -o systemd-network -g systemd-network /run/systemd/netif
 ip link set lo up; ip link add wan up type veth peer name other; ip link set other up
@@ -59,6 +67,11 @@ own = ["192.0.2.100", "2001:db8::100"]
             id="static",
         ),
         pytest.param(
+            {NETWORK: WAN, f"{CONF}.d/zz-gossipsa.conf": f"{ROUTES}no"},
+            set(FOREIGN) - {"routes"},
+            id="own file",
+        ),
+        pytest.param(
             {
                 NETWORK: f"{WAN}KeepConfiguration=dhcp",
                 CONF: f"{ROUTES}yes\n#{NO_RULES}\n[DHCP]\n{NO_RULES}",
@@ -77,11 +90,35 @@ def test_warnings_name_what_networkd_deletes_and_their_remedies_keep_it(tmp_path
     (tmp_path / "gossipsa.toml").write_text(TOML)
     inside = [sys.executable, "-m", __name__, tmp_path / "gossipsa.toml", json.dumps(files)]
     printed = subprocess.check_output(["unshare", "--mount", "--net", "sh", "-c", HOST, "sh", *inside])
-    first, remedied, stopped, unreadable = json.loads(printed)
+    first, left_by_setup, remedied, stopped, unreadable = json.loads(printed.splitlines()[-1])
     assert (set(first["deleted"]), set(first["named"])) == (lost, lost)
+    # The remedy for an IPv6 address also affects DHCP, unless the link keeps its leases already.
+    left = sorted(lost & {"2001:db8::100"})
+    assert left_by_setup == {"deleted": left, "named": left}
     assert remedied == {"deleted": [], "named": []}
     assert stopped == []
     assert unreadable == (["NotChecked"] if lost else [])
+
+
+@pytest.mark.parametrize(
+    ("version", "deletes"),
+    [
+        ("256 (256.7-1)", False),
+        ("257 (257-9.el10)", True),
+        ("257 (257.3-1)", True),
+        ("257 (257.13-1~deb13u1)", False),
+    ],
+)
+def test_early_releases_of_257_delete_routes_despite_keep_configuration(
+    tmp_path, monkeypatch, version, deletes
+):
+    printed = subprocess.CompletedProcess((), 0, f"systemd {version}\n+PAM +AUDIT\n")
+    monkeypatch.setattr(services, "_systemctl", lambda _: printed)
+    monkeypatch.setattr(reader, "is_running", lambda _: True)
+    monkeypatch.setattr(reader, "_DIRECTORIES", ())
+    monkeypatch.setattr(reader, "_managed_links", lambda: [("wan", reader.Link(tmp_path, "yes"))])
+    found = reader.read_networkd()
+    assert (found.deletes_routes, found.deletes_rules) == (deletes, False)
 
 
 def _write(file, text):
@@ -90,6 +127,10 @@ def _write(file, text):
         file.symlink_to(os.devnull)
     else:
         file.write_text(f"{text}\n")
+
+
+def _settings():
+    return {each: each.read_text() for each in Path("/etc/systemd").rglob("*") if each.is_file()}
 
 
 def _ip(words):
@@ -131,6 +172,11 @@ def _main(configuration, files):
         deleted = [name for name, (kind, words) in FOREIGN.items() if words.split()[0] not in _ip(kind)]
         return {"deleted": deleted, "named": [name for name in FOREIGN if name in causes]}
 
+    def set_up():
+        plan = Plan()
+        plan_drop_ins(plan, {}, configuration)
+        write_precautions(plan.precautions, Backup(configuration.file))
+
     def without_file():
         Path(NETWORK).unlink()
         return check()
@@ -140,11 +186,19 @@ def _main(configuration, files):
     first = _while_networkd_runs(compare)
     remedies = [each.remedy for each in outcomes]
     stopped = check()
+    before = _settings()
+    _while_networkd_runs(set_up)
+    left_by_setup = _while_networkd_runs(compare)
+    undo = UndoFiles(
+        survey_host(), configuration.file, configuration, Backup(configuration.file, is_undo=True)
+    )
+    undo.apply()
+    assert _settings() == before
     for remedy in remedies:
-        lines, _, file = remedy.partition(", and run")[0].rpartition(" to ")
+        lines, _, file = remedy.partition("write the lines")[2].rpartition(" to ")
         _write(Path(file), "\n".join(re.findall("`(.*?)`", lines)))
     remedied = _while_networkd_runs(compare)
-    return first, remedied, stopped, _while_networkd_runs(without_file) if remedies else []
+    return first, left_by_setup, remedied, stopped, _while_networkd_runs(without_file) if remedies else []
 
 
 if __name__ == "__main__":

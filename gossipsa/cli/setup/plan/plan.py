@@ -47,6 +47,8 @@ class FilePlan:
     changes: list[Change] = field(default_factory=list)
     keeps_format: bool = False
     """Keep the encoding, byte-order mark and line ends of the existing file, instead of UTF-8 with LF."""
+    keeps_time: bool = False
+    """Keep the time of modification. A later one than charon's start says that charon must restart."""
 
     @property
     def is_changed(self) -> bool:
@@ -58,9 +60,9 @@ class FilePlan:
         target = self.file.resolve()
         temporary = target.with_name(f".{target.name}.{os.getpid()}")
         try:
-            if not path_exists(target.parent):
-                make_directory(target.parent)
-                target.parent.chmod(0o755)
+            for directory in (each for each in reversed(target.parents) if not path_exists(each)):
+                make_directory(directory)
+                directory.chmod(0o755)
             status = None if self.old is None else target.stat()
             data = (
                 _saved_like(file_bytes(target), self.new)
@@ -76,6 +78,8 @@ class FilePlan:
                     os.fchmod(opened.fileno(), stat.S_IMODE(status.st_mode) if status else _NEW_FILE_MODE)
                     opened.write(data)
                     opened.flush()
+                    if status is not None and self.keeps_time:
+                        os.utime(opened.fileno(), ns=(status.st_atime_ns, status.st_mtime_ns))
                     os.fsync(opened.fileno())
                 temporary.replace(target)
                 sync_directory(target)
@@ -90,6 +94,8 @@ class Plan:
     """Everything that one run of `gossipsa init` decided."""
 
     files: list[FilePlan] = field(default_factory=list)
+    precautions: list[FilePlan] = field(default_factory=list)
+    """Changes that only `gossipsa setup` plans, and that need no restart or reload now."""
     warnings: list[str] = field(default_factory=list)
     suggestions: list[str] = field(default_factory=list)
     """Optional settings that suit this host. A suggestion may have several lines."""

@@ -1,6 +1,6 @@
 """Computes safe limits for SAs on which one counted packet can use many sequence numbers.
 
-With the modules esp4_offload and esp6_offload, which newer kernels load automatically, or with a network
+With the modules esp4_offload and esp6_offload, which Linux loads for an SA with offload, or with a network
 device that encrypts, a packet of up to 64 KiB passes the SA whole and is segmented afterwards. Each segment
 uses a sequence number, but the packet limit counts only one packet. ESP in UDP is not affected, unless a
 device encrypts.
