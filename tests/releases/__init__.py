@@ -1,1 +1,1 @@
-"""Compatibility with earlier releases: their interface, mixed meshes, rolling upgrades and rollbacks."""
+"""What users of a release rely on: stored files, and the previous release's interface and mesh protocol."""

@@ -3,7 +3,6 @@
     python -m tests.releases.absence [--restarts 9]
 
 Somebody introduces himself to it all the time. What counts is the time from the last answer to the next one.
-Under systemd a gateway of the first release can only be stopped, and started with this one: tried too.
 """
 
 from __future__ import annotations
@@ -34,7 +33,6 @@ from gossipsa.wire.introduction import (
     Introduction,
     encode_introduction,
 )
-from tests.releases.earlier_release import FIRST
 from tests.releases.gateway_process import ROOT, Gateway
 
 _INTERVAL_S = 0.01
@@ -106,13 +104,11 @@ async def measure(directory: Path, *, restarts: int) -> Mapping[str, Sequence[fl
     *files, caller = write_mesh(directory, count=4, addresses=LoopbackAddresses(os.urandom), draw=os.urandom)
     mesh = [Gateway(each) for each in files]
     calls = Caller(caller)
-    silences_s: dict[str, list[float]] = {"replaced": [], "restarted": [], "upgraded by a restart": []}
+    silences_s: dict[str, list[float]] = {"replaced": [], "restarted": []}
     try:
         for gateway in mesh:
             await gateway.start(ROOT)
         for way, _ in product(silences_s, range(restarts)):
-            if way == "upgraded by a restart":
-                await mesh[0].restart(FIRST.program)
             await mesh[0].until_it_sees(len(mesh) - 1)
             async with calls.calling(files[0].mesh):
                 if way == "replaced":
@@ -131,7 +127,6 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.releases.absence")
     parser.add_argument("--restarts", type=int, default=9)
     options = parser.parse_args()
-    FIRST.source()
     # As an installation does.
     compileall.compile_dir(ROOT / "gossipsa", quiet=1)
     with tempfile.TemporaryDirectory(prefix="absence-") as directory:

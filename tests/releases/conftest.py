@@ -1,16 +1,10 @@
-"""Skips the tests of earlier releases in a clone without their commits."""
+"""Skips the tests that need the previous release in a clone without its commit."""
 
 from collections.abc import Generator
 
 import pytest
 
-from tests.releases.earlier_release import FIFTH, FOURTH, RELEASES, SIXTH, THIRD, NoHistoryError
-
-FOR_SLOW_TESTS = [
-    pytest.param(each, marks=[pytest.mark.long] if each in (THIRD, FOURTH, FIFTH, SIXTH) else [])
-    for each in RELEASES
-]
-"""All releases as parameters, of which `make test-all` runs three."""
+from tests.releases.earlier_release import NoHistoryError
 
 
 @pytest.hookimpl(wrapper=True)

@@ -1,6 +1,6 @@
 """A rolling upgrade of a mesh on loopback, with processes of both releases: there, and back again.
 
-    python -m tests.releases.rolling_upgrade [--gateways 16] [--clients 8] [--release 2b13500]
+    python -m tests.releases.rolling_upgrade [--gateways 16] [--clients 8] [--release COMMIT]
 
 One gateway has clients, which send packets all the time; the others keep their copies. Each of these is
 upgraded: the new release takes the place of the old one as soon as it is ready. Then the one with clients is,
@@ -28,7 +28,7 @@ from gossipsa.cli.demo.client import Client
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
 from gossipsa.cli.demo.traffic import ClientSockets, exchange_packets
 from tests.releases.absence import Caller
-from tests.releases.earlier_release import FIRST, Release
+from tests.releases.earlier_release import LATEST, Release
 from tests.releases.gateway_process import ROOT, WITHIN_S, Gateway
 
 _PACKET_INTERVAL_S = 0.2
@@ -39,14 +39,13 @@ _WRONG = {
     "record-refused": "copies refused",
 }
 HARMLESS = {
-    "unknown version",
     "unknown session",
     "unexpected welcome",
     "stranger",
     "nobody asked",
     "unsolicited answer",
 }
-"""Refusals: greetings that only the other release reads, sessions with an earlier boot, answers to it."""
+"""Refusals: sessions with an earlier instance, and answers to it."""
 
 
 class Findings(msgspec.Struct, frozen=True, kw_only=True):
@@ -156,7 +155,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.releases.rolling_upgrade")
     parser.add_argument("--gateways", type=int, default=16)
     parser.add_argument("--clients", type=int, default=8)
-    parser.add_argument("--release", type=Release, default=FIRST, metavar="COMMIT", help="the earlier one")
+    parser.add_argument("--release", type=Release, default=LATEST, metavar="COMMIT", help="the earlier one")
     parser.add_argument("--keep", action="store_true", help="leave the logs where they are, and say where")
     options = parser.parse_args()
     directory = Path(tempfile.mkdtemp(prefix="upgrade-"))

@@ -1,4 +1,4 @@
-"""Every setting, JSON field, admin request, event and metric in a released reference still exists.
+"""Every command, flag, setting, JSON field, request, event and metric of the previous release still exists.
 
 The reference is generated from the code, so its tables are an inventory of what programs can rely on.
 """
@@ -10,10 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.releases.earlier_release import FIFTH, FOURTH, LATEST, SIXTH, THIRD, Release
+from tests.releases.earlier_release import LATEST
 from tools.reference.pages import render
 
 _PINNED_COLUMNS = ("Type", "Label", "Answer", "Other fields")
+_ANNOUNCED = ("`gossipsa_counter_dumps_total`", "`gossipsa_counter_dumps_failed_total`")
+"""The names whose removal the changelog lists. Empty it after a release."""
 _MARKUP = re.compile(r"<a id=[^>]*></a>|(?<=\])\([^)]*\)")
 
 
@@ -22,8 +24,8 @@ def facts(page: str, *, by_section: bool) -> set[str]:
     found = set()
     section = ""
     for block in _MARKUP.sub("", page).split("\n\n"):
-        if block.startswith("#") and by_section:
-            section = block.lstrip("# ")
+        if block.startswith("##") and by_section:
+            found.add(section := block.lstrip("# "))
         if not block.startswith("| "):
             continue
         headings, _, *rows = (line[2:-2].split(" | ") for line in block.splitlines())
@@ -35,14 +37,16 @@ def facts(page: str, *, by_section: bool) -> set[str]:
     return found
 
 
-@pytest.mark.parametrize("page", ["settings.md", "json.md", "events.md", "metrics.md"])
-@pytest.mark.parametrize("release", [THIRD, FOURTH, FIFTH, SIXTH, LATEST], ids=str)
-def test_documented_names_and_types_are_kept(release: Release, page: str, tmp_path: Path) -> None:
-    release.unpack(tmp_path, "docs/reference")
-    by_section = page in ("settings.md", "json.md")
+@pytest.mark.parametrize("page", ["commands.md", "settings.md", "json.md", "events.md", "metrics.md"])
+def test_documented_names_and_types_are_kept(page: str, tmp_path: Path) -> None:
+    LATEST.unpack(tmp_path, "docs/reference")
+    by_section = page in ("commands.md", "settings.md", "json.md")
     released = facts((tmp_path / "docs/reference" / page).read_text(), by_section=by_section)
     assert len(released) > 50
-    assert sorted(released - facts(render(page), by_section=by_section)) == []
+    current = facts(render(page), by_section=by_section)
+    # A field that is never null any more breaks no reader.
+    lost = released - current - {f"{each} or null" for each in current}
+    assert sorted(each for each in lost if not each.strip().startswith(_ANNOUNCED)) == []
 
 
 @pytest.mark.parametrize(
