@@ -3,11 +3,10 @@
 All versions write format 1, which is one line and has no format number. Reading tolerates what editors and
 mail programs do to a text: other encodings, other line ends, and wrapping.
 
-A later format puts its number in the prefix, as in `gossipsa-identity-2:`. Files that version 0.1.0 writes
-without a prefix stay without one, so that a gateway can be downgraded: the file `format` gives the format of
-the state directory, and a private key is read with or without its prefix. Code that adds a format must keep
-writing the previous one for as long as a gateway can roll back to a release that needs it.
-`tests/vectors/format_1` must always stay readable.
+A later format puts its number in the prefix, as in `gossipsa-identity-2:`. Some files have no prefix: the
+file `format` gives the format of the state directory, and a private key is read with or without its prefix.
+Code that adds a format must keep writing the previous one for as long as a gateway can roll back to a release
+that needs it. The files in `tests/releases/samples` must always stay readable.
 """
 
 from __future__ import annotations

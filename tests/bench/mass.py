@@ -12,7 +12,7 @@ from tests.lab.clock import Clock, can_be_virtual
 from tests.lab.kernel import JobTimeoutError
 from tests.lab.mass.processors import cores_for
 from tests.lab.scenarios.mass import FAULTS, Findings
-from tests.releases.earlier_release import FOURTH
+from tests.releases.earlier_release import LATEST
 
 SIZES = (10_000,)
 LOGIN_MS = 7.0
@@ -124,14 +124,14 @@ def _overload_rows(run: Run, clients: int) -> Iterator[tuple]:
 
 
 def _day_rows(run: Run, clients: int) -> Iterator[tuple]:
-    FOURTH.source()
+    LATEST.source()
     own, before, plain = map(run, ("day", "day_before", "day_plain"))
     for name, role in (("a", "owner"), ("b", "standby")):
         now, then = (
             100 * it["steady"][f"gossipsa of {name}"] / it["steady"]["elapsed"] for it in (own, before)
         )
-        yield f"{role}: CPU, %", now, "version 0.4.0", then
-        yield "  memory a client, kB", own["bytes"][name] / 1e3, "version 0.4.0", before["bytes"][name] / 1e3
+        yield f"{role}: CPU, %", now, "last release", then
+        yield "  memory a client, kB", own["bytes"][name] / 1e3, "last release", before["bytes"][name] / 1e3
         costs_ms = (1e3 * own["connecting"][it] / clients for it in (f"gossipsa of {name}", "charon of a"))
         yield "  CPU a connection until it is armed, ms", next(costs_ms), "charon", next(costs_ms)
     now, then = (clients / it["connecting"]["elapsed"] for it in (own, plain))

@@ -1,7 +1,4 @@
-"""Earlier releases, out of the repository's own history.
-
-The working tree is tested against every one. After a release, add its commit to RELEASES, and make it LATEST.
-"""
+"""The previous release, from the repository's own history. After a release, make its commit `LATEST`."""
 
 from __future__ import annotations
 
@@ -32,7 +29,7 @@ from ctypes import CDLL as _CDLL
 os.pidfd_open = lambda pid: _CDLL(None).syscall(434, pid, 0)
 signal.pidfd_send_signal = lambda pidfd, number: _CDLL(None).syscall(424, pidfd, number, None, 0)
 """
-"""Releases up to 0.8.0 ran on Debian's Python. To restart, they need two functions of it that ours lacks."""
+"""0.8.0 ran on Debian's Python. To restart, it needs two functions of it that ours lacks."""
 
 
 class NoHistoryError(Exception):
@@ -41,7 +38,7 @@ class NoHistoryError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Release:
-    """One of them, by its commit."""
+    """A release, by its commit."""
 
     commit: str
 
@@ -103,19 +100,5 @@ def made_once(directory: Path, make: Callable[[Path], None]) -> Path:
     return directory
 
 
-FIRST = Release("2b13500")
-BEFORE = Release("2c40652")
-"""Version 0.2.0."""
-THIRD = Release("26c5081e")
-"""Version 0.3.0."""
-FOURTH = Release("f5ff3339")
-"""Version 0.4.0."""
-FIFTH = Release("a51fcafb")
-"""Version 0.5.0."""
-SIXTH = Release("cd877a3d")
-"""Version 0.6.0."""
-SEVENTH = Release("830d4b07")
-"""Version 0.7.0."""
 LATEST = Release("60501fb1")
 """Version 0.8.0."""
-RELEASES = (FIRST, BEFORE, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, LATEST)

@@ -18,7 +18,7 @@ TESTS = (
     "tests/cli/setup/plan/test_toml_edit.py",
     "tests/cli/system/test_completion.py",
     "tests/daemon/settings/test_config.py",
-    "tests/releases/test_stored_formats.py",
+    "tests/releases/test_stored_files.py",
     "tests/backends/addresses",
     "tests/wire/test_noise.py",
 )

@@ -1,4 +1,4 @@
-"""Clients of real IKE daemons notice nothing of an upgrade of gossipsa from the first release, and back."""
+"""Clients of real IKE daemons notice nothing of an upgrade from the previous release, and back."""
 
 import pytest
 
@@ -7,11 +7,7 @@ from tests.system.conftest import Findings, RunScenario
 pytestmark = pytest.mark.lab
 
 
-def test_no_client_moves_or_misses_a_packet(
-    run_scenario: RunScenario, request: pytest.FixtureRequest
-) -> None:
-    if request.node.callspec.params["run_scenario"] != "debian12":
-        pytest.skip("the first release cannot take clients over on newer kernels")
+def test_no_client_moves_or_misses_a_packet(run_scenario: RunScenario) -> None:
     findings: Findings = run_scenario("rolling_upgrade", timeout_s=300)
     assert findings["upgraded"] == ["", "a", "ab", "ab", "b"]
     assert len(findings["same_ike_sas"]) == findings["clients"] == 6

@@ -69,9 +69,8 @@ WHOLE_POOL = [f"10.99.1.{number}" for number in range(10, 18)]
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("scenario", ["rolled_back_pool", "mixed_pool"])
-def test_an_upgrade_and_a_rollback_cost_no_address(run_scenario, scenario):
-    findings = run_scenario(scenario, timeout_s=300)
+def test_an_upgrade_and_a_rollback_cost_no_address(run_scenario):
+    findings = run_scenario("mixed_pool", timeout_s=300)
     assert (findings["filled"], findings["failures"]) == ([WHOLE_POOL] * 2, [])
 
 

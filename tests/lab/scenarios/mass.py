@@ -15,7 +15,6 @@ from typing import Any
 from gossipsa.identifiers import Endpoint
 from tests.lab import topology
 from tests.lab.kernel_floor import floor_s
-from tests.lab.kernel_warnings import expect_earlier_release
 from tests.lab.mass.client import Client
 from tests.lab.mass.esp import paired_rates
 from tests.lab.mass.pair import REAL_CLIENTS, Pair
@@ -23,7 +22,7 @@ from tests.lab.mass.population import Population
 from tests.lab.mass.yardsticks import import_loop_s
 from tests.lab.scenarios.race import CLIENTS_VARIABLE
 from tests.lab.vrrp_pair import replace_in
-from tests.releases.earlier_release import FOURTH, ROOT
+from tests.releases.earlier_release import LATEST, ROOT
 
 Findings = dict[str, Any]
 FAULTS = (
@@ -142,9 +141,8 @@ def mass_day(results: Path) -> Findings:
 
 
 def mass_day_before(results: Path) -> Findings:
-    """The same with version 0.4.0, which the caller has checked out."""
-    expect_earlier_release(results)
-    return _day(results, FOURTH.source())
+    """The same with the previous release, which the caller has checked out."""
+    return _day(results, LATEST.source())
 
 
 def mass_day_plain(results: Path) -> Findings:

@@ -1,6 +1,6 @@
-"""Gateways of the first release are upgraded one by one under their clients' traffic, and one goes back.
+"""Gateways of the previous release are upgraded one by one under traffic, and one goes back.
 
-This release takes the place of whatever runs; the first one is started when nothing runs any more.
+This release takes the place of whatever runs; the previous one is started when nothing runs any more.
 """
 
 import contextlib
@@ -9,11 +9,11 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from gossipsa import __version__
 from tests.lab.gossipsa_node import GossipsaNode
-from tests.lab.kernel_warnings import expect_earlier_release
 from tests.lab.laboratory import Laboratory
 from tests.lab.waiting import wait_until
-from tests.releases.earlier_release import FIRST, ROOT
+from tests.releases.earlier_release import LATEST, ROOT
 
 _CLIENTS = 6
 _COPIES = 2
@@ -21,21 +21,20 @@ _SEEN_S = 60.0
 _WRONG = ("gateway-failed", "takeover-begun", "redirect-sent", "record-refused", "client-lost")
 
 
-class _FirstRelease:
+class _PreviousRelease:
     """Made before the kernel boots, which can write nothing."""
 
-    path = FIRST.directory
+    path = LATEST.directory
 
     def make(self) -> None:
-        FIRST.source()
+        LATEST.source()
 
 
 def rolling_upgrade(results: Path) -> dict[str, Any]:
-    """Restart gossipsa with this release on gateways a and b, and on a with the first one again."""
-    expect_earlier_release(results)
+    """Restart gossipsa with this release on gateways a and b, and on a with the previous one again."""
     with Laboratory(results, clients=_CLIENTS, bystanders=1) as lab:
         lab.start_gateways()
-        with _running_in(FIRST.source()):
+        with _running_in(LATEST.source()):
             lab.start_gossipsa()
         lab.connect_bystanders()
         lab.connect_clients()
@@ -43,7 +42,7 @@ def rolling_upgrade(results: Path) -> dict[str, Any]:
         before = lab.client_statuses()
         upgraded = [_upgraded(lab)]
         pings, others = lab.ping_clients(), lab.ping_bystanders()
-        for name, release in (("a", ROOT), ("b", ROOT), ("b", ROOT), ("a", FIRST.source())):
+        for name, release in (("a", ROOT), ("b", ROOT), ("b", ROOT), ("a", LATEST.source())):
             node = lab.nodes[name]
             with _running_in(release):
                 if release is ROOT:
@@ -54,7 +53,7 @@ def rolling_upgrade(results: Path) -> dict[str, Any]:
             wait_until(node.sees_all_members, timeout_s=_SEEN_S, what=f"gossipsa of {name} to see the mesh")
             lab.wait_replicated(copies=_COPIES)
             upgraded.append(_upgraded(lab))
-            lab.timeline.note(name, f"runs {'this' if release is ROOT else 'the first'} release")
+            lab.timeline.note(name, f"runs {'this' if release is ROOT else 'the previous'} release")
         after = lab.client_statuses()
         return {
             "upgraded": upgraded,
@@ -71,12 +70,12 @@ def rolling_upgrade(results: Path) -> dict[str, Any]:
         }
 
 
-rolling_upgrade.roots = (_FirstRelease(),)  # type: ignore[attr-defined]
+rolling_upgrade.roots = (_PreviousRelease(),)  # type: ignore[attr-defined]
 
 
 def _upgraded(lab: Laboratory) -> str:
-    """Return the gateways that run this release. The first release does not report its version."""
-    return "".join(name for name, node in lab.nodes.items() if "version" in node.status())
+    """Return the gateways that run this release."""
+    return "".join(name for name, node in lab.nodes.items() if node.status()["version"] == __version__)
 
 
 @contextlib.contextmanager

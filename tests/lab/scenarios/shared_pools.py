@@ -17,13 +17,12 @@ from gossipsa.daemon.admin.admin_client import ask_daemon
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.gossipsa_node import filter_mesh
-from tests.lab.kernel_warnings import expect_earlier_release
 from tests.lab.laboratory import Laboratory
 from tests.lab.namespaces import socket_in
 from tests.lab.strongswan import CHILD
 from tests.lab.vici_client import ViciError
 from tests.lab.waiting import wait_until
-from tests.releases.earlier_release import FIFTH, LATEST, ROOT
+from tests.releases.earlier_release import LATEST, ROOT
 
 _RESERVES = "reserve_leases = true\n"
 _DHCP_RELEASE = bytes([99, 130, 83, 99, 53, 1, 7])
@@ -328,21 +327,11 @@ def _small_pool(results, release=ROOT):
         yield pair
 
 
-def rolled_back_pool(results: Path) -> dict[str, Any]:
-    """A gateway goes from 0.5.0 to this version and back, each time with the leases of moved clients."""
-    return _upgrade_and_back(results, FIFTH)
-
-
 def mixed_pool(results: Path) -> dict[str, Any]:
-    """The same with the latest release, which the other gateway runs throughout."""
-    return _upgrade_and_back(results, LATEST)
-
-
-def _upgrade_and_back(results, earlier):
-    expect_earlier_release(results)
-    with _small_pool(results, earlier.source()) as pair:
+    """A gateway goes from the previous release to this one and back, with the leases of moved clients."""
+    with _small_pool(results, LATEST.source()) as pair:
         filled = []
-        for release in (ROOT, earlier.source()):
+        for release in (ROOT, LATEST.source()):
             pair.move("a", "b")
             pair.restart("a", release)
             pair.disconnect_all()
@@ -351,7 +340,6 @@ def _upgrade_and_back(results, earlier):
         return pair.findings(filled=filled)
 
 
-rolled_back_pool.roots = (SimpleNamespace(path=FIFTH.directory, make=FIFTH.source),)  # type: ignore[attr-defined]
 mixed_pool.roots = (SimpleNamespace(path=LATEST.directory, make=LATEST.source),)  # type: ignore[attr-defined]
 
 
