@@ -68,13 +68,11 @@ IDENTITIES = (
 )
 
 
-async def play(
-    source: Path, directory: Path, *, has_service_address=True, log_level="info", once_started=None
-) -> dict:
+async def play(source: Path, directory: Path, *, log_level="info", once_started=None) -> dict:
     """Return the JSON of each command and request, before and after the drain, as if on 127.0.0.0/16."""
     addresses = LoopbackAddresses(os.urandom)
     files = write_mesh(directory, count=2, addresses=addresses, draw=Random("gateways").randbytes)
-    entries = [files[0].ike, *([add_service_address(files, addresses)] if has_service_address else ())]
+    entries = [files[0].ike, add_service_address(files, addresses)]
     for each in files:
         text = each.configuration.read_text().replace("[log]", f'[log]\nlevel = "{log_level}"')
         each.configuration.write_text(text + _PATIENT)
@@ -87,8 +85,7 @@ async def play(
             await gateway.until_it_sees(1)
             if once_started:
                 once_started(gateway.files)
-        if has_service_address:
-            await _until(owner, lambda status: any(each["state"] == "held" for each in status["addresses"]))
+        await _until(owner, lambda status: any(each["state"] == "held" for each in status["addresses"]))
         with ClientSockets() as sockets:
             async with trio.open_nursery() as nursery:
                 clients = []
