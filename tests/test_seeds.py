@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from gossipsa.config_files.seeds import SeedName, parse_seed
@@ -44,6 +44,7 @@ def test_bad_seed_is_refused(complaint: str, texts: list[str]) -> None:
 
 
 @given(st.text("ab019.:[]-%", max_size=12))
+@example("1::%]")
 def test_accepted_seed_can_be_written_back(text: str) -> None:
     try:
         seed = parse_seed(text)

@@ -46,7 +46,8 @@ def parse_seed(text: str) -> Endpoint | SeedName:
     if port is not None and not (re.fullmatch(r"[0-9]{1,5}", port) and 1 <= int(port) <= 0xFFFF):
         raise ValueError(f"{shown} has an invalid port: use 1 to 65535, or leave it out for {MESH_PORT}")
     number = MESH_PORT if port is None else int(port)
-    address = _address(host)
+    # `ip_address` accepts any text as a zone.
+    address = None if "]" in host else _address(host)
     if address is not None and (address.version == 6) == is_ipv6:
         if address.is_unspecified:
             raise ValueError(f"{shown} is a wildcard address: use the address or DNS name of a gateway")
