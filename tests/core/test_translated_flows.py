@@ -65,15 +65,26 @@ class WithForwardedPort(WithFlows):
         return (*early, *super().handle(event, now_ns=now_ns))
 
 
-def test_the_flow_of_a_forwarded_port_is_written_before_the_address_is_taken() -> None:
+def _run(schedule):
     instances = []
 
     def make_core(**arguments):
         instances.append(WithForwardedPort(**arguments))
         return instances[-1]
 
-    outcome = run_schedule(parse_schedule("g3 c1; 0 service lan; 500 crash g1 +9000"), 1, make_core=make_core)
+    outcome = run_schedule(parse_schedule(schedule), 1, make_core=make_core)
     assert outcome.violation is None
+    return instances
+
+
+def test_a_tunnels_flow_that_cannot_move_is_no_loss() -> None:
+    instances = _run("g2 c1; 0 drain g1 +2000")
+    assert any(each.kernel for each in instances)
+    assert not any(each.events("connections-unreplicated") for each in instances)
+
+
+def test_the_flow_of_a_forwarded_port_is_written_before_the_address_is_taken() -> None:
+    instances = _run("g3 c1; 0 service lan; 500 crash g1 +9000")
     standby = next(each for each in instances if each.inspection.name != "g1" and each.at_activation)
     owner = next(each for each in instances if each.inspection.name == "g1")
     assert len(owner.kernel) == 1

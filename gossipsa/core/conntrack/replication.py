@@ -190,6 +190,9 @@ class FlowReplication:
         if is_admitted and self.table.put(known, flow):
             known.left_out.discard(original)
             self._note_change(owned, original)
+        elif not is_admitted and flow.reply == outer_tuple(state):
+            # The tunnel comes through an address that stays here, so it will not use this entry after a move.
+            return
         elif original not in known.left_out:
             self._end(owned, original)
             self._losses.add(Loss.OWNER_FULL if is_admitted else Loss.FIXED_NAT, client)

@@ -16,8 +16,8 @@ _LOSSES = {
         "use SNAT to an address that `nat` under [addresses] moves with the service address",
     ),
     Fate.FIXED_IKE_ADDRESS: (
-        "leads tunnels to an address that stays on this gateway, so they do not follow the service address",
-        "change only the port, as with `-j DNAT --to-destination :4500`",
+        "leads tunnels through an address that stays on this gateway, so they stall or end in a failover",
+        "change only the port of the service address, as with `-j DNAT --to-destination :4500`",
     ),
     Fate.OTHER_DESTINATION: (
         "translates the destination of clients' connections. Those are not replicated, and may stall after a "

@@ -29,7 +29,7 @@ class Fate(Enum):
     FIXED_SOURCE = auto()
     """Lost, because the replies go to an address that stays on this gateway."""
     FIXED_IKE_ADDRESS = auto()
-    """Lost, because the tunnel itself is led to such an address."""
+    """Lost, because the tunnel itself is led through such an address."""
     OTHER_DESTINATION = auto()
     """Lost, because only destinations that move with the client may be translated."""
     UNNAMED_NETWORK = auto()
@@ -53,6 +53,9 @@ def fate_of(
 
 def _of_source_nat(rule: FirewallRule, digest: GatewayDigest, pools: list[_Bounds]) -> Fate:
     sources, destinations, targets = _networks(rule, "s"), _networks(rule, "d"), _targets(rule)
+    if sources and all(each.num_addresses == 1 and _moves(str(each[0]), digest) for each in sources):
+        # The rule maps a service address to this host's own, as in a cloud. Each gateway has its own mapping.
+        return Fate.UNRELATED
     is_from_clients = not sources or _overlap(sources, pools)
     selectors = _named_selectors(digest)
     if _overlap(map(ip_network, targets), selectors):
@@ -69,23 +72,22 @@ def _of_source_nat(rule: FirewallRule, digest: GatewayDigest, pools: list[_Bound
 def _of_destination_nat(rule: FirewallRule, digest: GatewayDigest, pools: list[_Bounds]) -> Fate:
     destinations, to = _networks(rule, "d"), _TO.search(rule.text)
     is_to_moving = any(_moves(str(each[0]), digest) for each in destinations)
+    leads_to_moving = any(_moves(each, digest) for each in _targets(rule))
     if to and to[1].rpartition(":")[2] in map(str, digest.ike_ports):
         if not (digest.service_addresses or digest.takes):
             return Fate.UNRELATED
+        if destinations and not is_to_moving and all(each.num_addresses == 1 for each in destinations):
+            return Fate.FIXED_IKE_ADDRESS if leads_to_moving else Fate.UNRELATED
         # REDIRECT chooses the interface's first address.
-        if rule.target == "DNAT" and all(_moves(each, digest) for each in _targets(rule)):
-            return Fate.REPLICATED
-        is_for_others = (
-            not is_to_moving and destinations and all(it.num_addresses == 1 for it in destinations)
-        )
-        return Fate.UNRELATED if is_for_others else Fate.FIXED_IKE_ADDRESS
+        is_replicated = rule.target == "DNAT" and (leads_to_moving or not _targets(rule))
+        return Fate.REPLICATED if is_replicated else Fate.FIXED_IKE_ADDRESS
     is_from_clients = (
         _overlap(_networks(rule, "s"), pools)
         or _overlap(destinations, _named_selectors(digest))
         or ("ipsec" in rule.conditions and rule.conditions.isdisjoint(("missing", "!")))
     )
     # A DNS query is over before a failover could matter.
-    if is_from_clients and not is_to_moving and not _DNS.search(rule.text):
+    if is_from_clients and not (is_to_moving or leads_to_moving) and not _DNS.search(rule.text):
         return Fate.OTHER_DESTINATION
     return Fate.UNRELATED
 
