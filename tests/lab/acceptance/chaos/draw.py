@@ -65,7 +65,7 @@ _NOT_DRAWN = (
     "charon-kill-in-rekey",
 )
 """The first takes minutes. The others act on a client without its twin, or end sessions."""
-_FAILED_BY_PREVIOUS = ("reboot-then-send",)
+_FAILED_BY_PREVIOUS = ("reboot-then-send", "networkd-after-setup")
 _MISTAKE_SHARE = 0.25
 """Of the rounds."""
 _UNTIMED_EVERY = 4

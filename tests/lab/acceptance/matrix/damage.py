@@ -56,6 +56,47 @@ def after_a_move(injection: Injection) -> Injection:
 
 def networkd_restart(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     """With its default settings, networkd deletes the addresses, routes and rules that it does not know."""
+    _configure_networkd(mesh, victim)
+    mesh.type(victim, "systemctl restart systemd-networkd")
+    _require(lambda: "220:" not in shell(f"ip -n {victim.name} rule"), 10, "networkd has deleted nothing")
+    if "ManageForeignRoutes=no" not in victim.run("gossipsa doctor").stdout:
+        raise RuntimeError("doctor does not name the settings that networkd lacks")
+    yield
+    _remove_networkd(mesh, victim)
+    ip(victim.name, "rule add priority 220 table 220")
+
+
+def networkd_after_setup(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """Once `gossipsa setup` has seen networkd, the next restart deletes nothing."""
+
+    def restart() -> None:
+        mesh.type(victim, "systemctl restart systemd-networkd")
+        mesh.type(victim, f"/lib/systemd/systemd-networkd-wait-online -i {interface} --timeout=20")
+
+    _configure_networkd(mesh, victim)
+    interface, began_s = victim.node.ports[OUTER].interface, time.time()
+    drop_ins = f"{_NETWORK_FILE}.d/zz-gossipsa.conf", "/etc/systemd/networkd.conf.d/zz-gossipsa.conf"
+    # A host starts networkd before gossipsa and charon. Here, this stands in for that order.
+    victim.write(drop_ins[0], "[Network]\nKeepConfiguration=yes\n")
+    restart()
+    victim.path(drop_ins[0]).unlink()
+    if "KeepConfiguration=yes" in victim.run("gossipsa setup --yes").stdout:
+        # setup leaves the setting for IPv6 service addresses to the operator.
+        mesh.type(victim, f"echo KeepConfiguration=yes >> {drop_ins[0]}")
+    restart()
+    yield
+    if "220:" not in shell(f"ip -n {victim.name} rule"):
+        raise RuntimeError("networkd has deleted charon's rule")
+    if repairs := [line for at_s, line in victim.logged("host-repaired") if at_s > began_s]:
+        raise RuntimeError(f"networkd has deleted something: {repairs[0]}")
+    if "systemd-networkd" in victim.run("gossipsa doctor").stdout:
+        raise RuntimeError("doctor still warns of networkd")
+    _remove_networkd(mesh, victim)
+    for each in drop_ins:
+        victim.path(each).unlink()
+
+
+def _configure_networkd(mesh: Mesh, victim: Gateway) -> None:
     port, router = victim.node.ports[OUTER], victim.node.routes[0].split()[-1]
     victim.write(
         _NETWORK_FILE,
@@ -71,14 +112,11 @@ def networkd_restart(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     # networkd cleans up only on a host with udev: /sys is writable, and udev's database has the link.
     entry = f"/run/udev/data/n$(cat /sys/class/net/{port.interface}/ifindex)"
     mesh.type(victim, f"mount -o remount,rw /sys && mkdir -p /run/udev/data && echo I:1 > {entry}")
-    mesh.type(victim, "systemctl restart systemd-networkd")
-    _require(lambda: "220:" not in shell(f"ip -n {victim.name} rule"), 10, "networkd has deleted nothing")
-    if "ManageForeignRoutes=no" not in victim.run("gossipsa doctor").stdout:
-        raise RuntimeError("doctor does not name the settings that networkd lacks")
-    yield
+
+
+def _remove_networkd(mesh: Mesh, victim: Gateway) -> None:
     mesh.type(victim, "systemctl stop systemd-networkd.socket systemd-networkd && mount -o remount,ro /sys")
     victim.path(_NETWORK_FILE).unlink()
-    ip(victim.name, "rule add priority 220 table 220")
 
 
 def link_bounce(mesh: Mesh, victim: Gateway) -> Iterator[None]:

@@ -131,6 +131,7 @@ FAULTS = (
     Fault("partition", inject.partition, LOST_S, is_lasting=True, others_max_s=LOST_S),
     Fault("firewall-reload", inject.firewall_reload, NO_LOSS, lasts_s=2),
     _of_new_owner("networkd-restart", damage.networkd_restart),
+    _of_new_owner("networkd-after-setup", damage.networkd_after_setup, layouts=["pair"]),
     _of_new_owner("route-flush", typed("ip route flush proto 118")),
     _of_new_owner("link-bounce", damage.link_bounce, layouts=["pair"]),
     Fault("policy-flush", damage.policy_flush, LOST_S, lasts_s=1),
