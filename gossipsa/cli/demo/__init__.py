@@ -4,10 +4,10 @@ The daemons use the in-memory kernel in place of XFRM and strongSwan. The client
 and IKEv2 messages with them over UDP. Start with `run`, which kills one gateway and checks what the clients
 observe. `playground` keeps the mesh running behind the web page, where the user causes the failures.
 
-- The command: `command`, `arguments`, `interruption`, and `playground_page` for --web.
+- The command: `command`, `arguments`, `interruption`, `hints`, and `playground_page` for --web.
 - Service address and reboot: `service_address`, `pair`.
 - Gateways: `mesh_files`, `mesh_authority`, `gateway_processes`, `own_network`, `happenings` (their events).
-- Clients: `client`, `client_states`, `traffic`, `inner_packet`.
+- Clients: `client`, `client_states`, `traffic`.
 - Results: `observation`, `analysis`, `timeline`, `report`, `picture`, `drawing`.
-- Live view: `stage`, `screen`, `terminal`, `palette`.
+- Live view: `stage`, `screen`, `terminal`.
 """

@@ -13,13 +13,14 @@ It does no IO and has no clock. The caller passes in datagrams and the time.
 
 from __future__ import annotations
 
+import struct
 from collections import Counter
 from ipaddress import IPv4Address
 
 import msgspec
 
+from gossipsa.backends.packets.ip import HEADER_BYTES, Packet
 from gossipsa.cli.demo.client_states import SERVER
-from gossipsa.cli.demo.inner_packet import build_inner_packet, inner_header, number_in
 from gossipsa.cli.demo.observation import ClientObservation, Move, PacketSeen
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ikev2.errors import IkeMessageError
@@ -46,6 +47,10 @@ _ADDRESS_NEWS = frozenset(
         NotifyType.NO_ADDITIONAL_ADDRESSES,
     }
 )
+_NUMBER = struct.Struct("!Q")
+_PROTOCOL = 253  # RFC 3692: use for experimentation and testing
+_FILLING = bytes(range(48))
+_PACKET_BYTES = HEADER_BYTES[4] + _NUMBER.size + len(_FILLING)
 
 
 class Datagram(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -211,3 +216,20 @@ class Client:
             self._ike_keys,
             iv=request.message_id.to_bytes(self._ike_keys.suite.iv_bytes, "big"),
         )
+
+
+def build_inner_packet(header: bytes, *, number: int) -> bytes:
+    """Return an IPv4 packet of 76 bytes that carries `number`."""
+    return header + _NUMBER.pack(number) + _FILLING
+
+
+def inner_header(*, source: IPv4Address, destination: IPv4Address) -> bytes:
+    """The IPv4 header, which is the same for all packets of a client."""
+    return Packet(source, destination, _PROTOCOL, bytes(_NUMBER.size) + _FILLING).header()
+
+
+def number_in(packet: bytes) -> int | None:
+    """The number that a packet of `build_inner_packet` carries; None for any other packet."""
+    if len(packet) != _PACKET_BYTES or packet[9] != _PROTOCOL:
+        return None
+    return int.from_bytes(packet[HEADER_BYTES[4] : HEADER_BYTES[4] + _NUMBER.size], "big")

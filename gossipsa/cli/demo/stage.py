@@ -9,7 +9,6 @@ from itertools import takewhile
 from gossipsa.cli.demo.client import Client
 from gossipsa.cli.demo.gateway_processes import GatewayProcess
 from gossipsa.cli.demo.happenings import EventFiles
-from gossipsa.cli.demo.palette import colours_of
 from gossipsa.cli.demo.picture import Legend
 from gossipsa.cli.demo.screen import ClientCell, GatewayRow, ScreenState
 from gossipsa.cli.demo.timeline import reported_timeline
@@ -18,6 +17,8 @@ from gossipsa.identifiers import Endpoint
 _NS_PER_S = 1_000_000_000
 _STATES = {"failed": "dead", "left": "left", "suspected": "suspected", "alive": "alive"}
 """The first of these that any other gateway reports is shown."""
+_COLOURS = ("#0072B2", "#E69F00", "#009E73", "#CC79A7", "#56B4E9", "#D55E00", "#F0E442", "#999999")
+"""Okabe and Ito's palette, for readers with colour vision deficiency."""
 
 
 class Stage:
@@ -98,3 +99,8 @@ class Stage:
             for client in self.clients
             for packet in takewhile(lambda packet: packet.at_ns > since_ns, reversed(client.packets))
         )
+
+
+def colours_of(gateways: Sequence[Endpoint]) -> dict[Endpoint, str]:
+    """A colour for each gateway, `#rrggbb`; they repeat after the eighth."""
+    return {gateway: _COLOURS[index % len(_COLOURS)] for index, gateway in enumerate(gateways)}

@@ -5,22 +5,28 @@ from __future__ import annotations
 import dataclasses
 import logging
 import time
-from collections.abc import Awaitable, Callable
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Iterator
+from operator import attrgetter, itemgetter
 
 import msgspec
 import trio
 
+from gossipsa.config_files.config_table import settings_fields
+from gossipsa.config_files.setting_checks import key_of_field
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import AddressesFound, IdentitiesGiven, Input, TrustListGiven
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.daemon.events.appended_file import AppendedFile
 from gossipsa.daemon.events.event_log import EventLog, level_number, open_events_file
-from gossipsa.daemon.settings.configuration_changes import changed_settings
-from gossipsa.daemon.settings.declaration import reloadable
+from gossipsa.daemon.settings.declaration import Key, Table, declared, reloadable
 from gossipsa.errors import GossipsaError
 from gossipsa.wire.codec import encode
 from gossipsa.wire.keyring import Keyring
+
+_NAMED_MAX = 4
+"""How many changed keys of one table are named. A changed profile changes many."""
 
 
 class Reloader:
@@ -116,3 +122,34 @@ def _with_ike_addresses(settings: GatewaySettings, *, of: GatewaySettings) -> Ga
     return msgspec.structs.replace(
         settings, ike_addresses=of.ike_addresses, translated_ike_addresses=of.translated_ike_addresses
     )
+
+
+def changed_settings(before: Configuration, after: Configuration) -> tuple[str, ...]:
+    """Dotted keys whose values differ, or the name of a table if many in it do."""
+    tables: defaultdict[str, dict[str, None]] = defaultdict(dict)
+    for attribute, setting in sorted(declared(Configuration), key=itemgetter(0)):
+        value_in = attrgetter(attribute)
+        if isinstance(setting, Table) and setting.repeated:
+            if value_in(before) != value_in(after):
+                tables[setting.table][f"[[{setting.table}]]"] = None
+            continue
+        for key in _differences(setting, value_in(before), value_in(after)):
+            tables[setting.table][f"{setting.table}.{key}"] = None
+    return tuple(
+        name
+        for table, keys in tables.items()
+        for name in (keys if len(keys) <= _NAMED_MAX else (f"[{table}]",))
+    )
+
+
+def _differences(setting: Key | Table, before: object, after: object) -> Iterator[str]:
+    if before == after:
+        return
+    if isinstance(setting, Key):
+        yield setting.name
+    elif before is None or after is None:
+        yield setting.chosen_by
+    else:
+        for name in sorted(settings_fields(before).difference(setting.without)):
+            if getattr(before, name) != getattr(after, name):
+                yield key_of_field(name)

@@ -13,9 +13,8 @@ from hypothesis import strategies as st
 from gossipsa.backends.kernel.backend import SetNumbers
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.memory.sad import MemorySad, OpenedPacket
-from gossipsa.cli.demo.client import Client
+from gossipsa.cli.demo.client import Client, build_inner_packet, inner_header, number_in
 from gossipsa.cli.demo.client_states import ESP_SUITES, invent_client
-from gossipsa.cli.demo.inner_packet import build_inner_packet, inner_header, number_in
 from gossipsa.cli.demo.observation import Move
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.header import NON_ESP_MARKER

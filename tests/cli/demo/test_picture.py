@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 
 from gossipsa.cli.demo.analysis import Run
 from gossipsa.cli.demo.observation import ClientObservation, Move, PacketSeen
-from gossipsa.cli.demo.palette import colours_of
 from gossipsa.cli.demo.picture import AddressMove, Legend, Service, draw_picture, services_of
+from gossipsa.cli.demo.stage import colours_of
 from gossipsa.cli.demo.timeline import TimelineEntry
 from gossipsa.identifiers import Endpoint
 

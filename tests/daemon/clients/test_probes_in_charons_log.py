@@ -7,7 +7,7 @@ import pytest
 import trio
 
 from gossipsa.core.addresses.probes import Leg
-from gossipsa.daemon.features.drills.logins import answers_ike
+from gossipsa.daemon.features.drills.drills import answers_ike
 from gossipsa.identifiers import Endpoint
 from tests.backends.strongswan import real_charon
 from tests.backends.strongswan.real_charon import GATEWAY_ADDRESS, INNER_ADDRESS, needs_charon

@@ -6,7 +6,7 @@ the owner works out from that where one was lost.
 
 - The owner: `verifier` follows the `schedule`, which also keeps the results, and watches the clients'
   `replies`. `drills` runs a `synthetic_client` for each of the `pools` and `carriers`, and `diagnosis` names
-  the step that failed and the fix. The `comparison` of the `results` names the gateway. `logins` probes IKE.
+  the step that failed and the fix. The `comparison` of the `results` names the gateway.
   For the `own_path`, the owner has a neighbour run the drills.
 - Every gateway: `participant` installs the `tunnel`, with `proxy_arp`, a `relay` or the holder of a `linked`
   address where replies need them. It watches for the `packets` with a `tap`, and asks the kernel about their

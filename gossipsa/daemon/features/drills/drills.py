@@ -10,15 +10,18 @@ import socket
 import zlib
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import closing
 from dataclasses import dataclass
 
 import trio
 from msgspec.structs import replace
 
+from gossipsa.core.model.inputs import Input
 from gossipsa.core.model.settings import GatewaySettings
+from gossipsa.daemon.clients.ike_probe import IkeProber
+from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.features.drills.diagnosis import Evidence, diagnose
 from gossipsa.daemon.features.drills.exchange import SILENT, Exchange
-from gossipsa.daemon.features.drills.logins import answers_ike
 from gossipsa.daemon.features.drills.messages import (
     NETWORKS_MAX,
     Answer,
@@ -38,6 +41,7 @@ from gossipsa.daemon.features.drills.results import DrillCode
 from gossipsa.daemon.features.drills.settings import VerifySettings, target_text
 from gossipsa.daemon.features.drills.synthetic_client import LARGE_S, Replies, SyntheticClient
 from gossipsa.daemon.features.drills.tunnel import KEY_BYTES
+from gossipsa.daemon.metrics.counts import Counts
 from gossipsa.identifiers import Endpoint, GatewayName, IpAddress, Secret
 from gossipsa.status import DrillResult
 
@@ -51,6 +55,7 @@ _RETRY_S = (0.3, 1.5)
 _PORTS = range(49_152, 61_000)
 _FIRST_GENERATION = 2
 """That of a client's route after its first failover."""
+_PROBES, _WAIT_S = 4, 0.5
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -310,3 +315,21 @@ def _refused(subject: DrillResult, gateway: str, answer: Answer) -> tuple[DrillR
         return replace(failed, cause=cause, remedy=remedy), False
     result = replace(subject, cause=f"{gateway} {answer.cause}", remedy=answer.remedy)
     return result, answer.objection is Objection.BUSY
+
+
+async def answers_ike(endpoint: Endpoint) -> bool:
+    """Test that charon answers where logins begin, by probes that create no IKE_SA. Raises OSError."""
+    send, answers = trio.open_memory_channel[Input](0)
+    is_answered = False
+    prober = IkeProber(port=endpoint.port, entropy=os.urandom, clock_ns=monotonic_ns, counts=Counts())
+    with closing(prober):
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(prober.run, send)
+            for _ in range(_PROBES):
+                prober.ask(GatewayName(""), endpoint.address)
+                with trio.move_on_after(_WAIT_S):
+                    await answers.receive()
+                    is_answered = True
+                    break
+            nursery.cancel_scope.cancel()
+    return is_answered

@@ -7,6 +7,7 @@ charon's timers would have done: it starts the reauthentication, and deletes the
 from __future__ import annotations
 
 import logging
+import re
 import time
 from dataclasses import dataclass
 
@@ -23,7 +24,6 @@ from gossipsa.core.model.attachments import OWN_PREFIX
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.daemon.clients.owned_clients import OwnedClients
 from gossipsa.daemon.doctor.host_facts import is_clock_synchronised
-from gossipsa.daemon.features.reauthentication.over_time import over_time_s
 from gossipsa.daemon.features.task import Daemon, Task
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId
@@ -38,6 +38,8 @@ _ROUNDING_S = 2
 _CLIENTS_A_SECOND = 2_000
 _CLIENTS_A_TURN = 512
 _RETRY_S = 10.0
+_TIME = re.compile(r"(0|[1-9][0-9]*) *([smhd]?)")
+_UNITS_S = {"": 1, "s": 1, "m": 60, "h": 3_600, "d": 86_400}
 
 
 @dataclass(slots=True)
@@ -115,3 +117,17 @@ class ReauthenticationTask(Task):
 
 def open_task(daemon: Daemon) -> Task:
     return ReauthenticationTask(daemon.ike, daemon.owned) if isinstance(daemon.ike, Charon) else Task()
+
+
+def over_time_s(name: str, listed: ListedConnection, files: CharonConfiguration) -> int | None:
+    """Return a connection's `over_time` or `margintime`, which VICI does not list; None if unknown."""
+    if (connection := files.connections.get(name)) is None:
+        return None
+    if connection.conn is not None:
+        settings = connection.conn.settings
+        text = settings.get("margintime") or settings.get("rekeymargin") or "9m"
+    else:
+        default_s = max(listed.reauth_s, listed.rekey_s) // 10
+        text = files.swanctl.values.get(("connections", name, "over_time")) or str(default_s)
+    match = _TIME.fullmatch(text.lower())
+    return int(match[1]) * _UNITS_S[match[2]] if match else None

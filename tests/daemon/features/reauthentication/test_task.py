@@ -4,7 +4,7 @@ import pytest
 
 from gossipsa.backends.strongswan.files.charon_configuration import read_charon_configuration
 from gossipsa.backends.strongswan.vici.sa_listing import ListedConnection
-from gossipsa.daemon.features.reauthentication.over_time import over_time_s
+from gossipsa.daemon.features.reauthentication.task import over_time_s
 
 
 @pytest.mark.parametrize(

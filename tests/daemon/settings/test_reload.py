@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from gossipsa.daemon.config import load_configuration
-from gossipsa.daemon.settings.configuration_changes import changed_settings
+from gossipsa.daemon.settings.reload import changed_settings
 
 BEFORE = """
 kernel = "memory"
