@@ -7,7 +7,7 @@ inputs to the core, bundled by `gathered_inputs`, and `effect_dispatch` routes i
 - What is built on failover: `features`, with one package for each, such as health tracking or RADIUS.
 - What operators use: `admin`, `settings`, `events`, `metrics`, `health` and `doctor`.
 - Start, restart and supervision: `process`.
-- Shared by all: `clock`, `request_boundary` and `declarations`.
+- Shared by all: `clock`, `request_boundary`, `finding_codes` and `declarations`.
 
 To add a check, ask what its failure should do:
 

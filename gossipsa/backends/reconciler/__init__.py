@@ -5,7 +5,10 @@ names the next safe step, and `loop` runs the steps in batches. `reconciler` is 
 
 - Steps: `arrival`, `hand_over`, `removal`, `requests` and `repair`.
 - The hot standby: `arming`, and the step `sending`.
-- What the steps share: `host`, `calls`, `blocks`, `routes`, `lingering` and `numbers`.
+- What the steps share: `host`, `table`, `calls`, `blocks`, `routes`, `lingering` and `obstacles`.
+- A client's kernel objects: `client_parts`, `traffic`, `scopes`, `served` and `shared_use`.
+- Sequence numbers: `numbers`, `packet_limits`, `live_sas` and `sa_table`.
+- Clients that wait for their import: `liveness_checks`.
 - After a restart of gossipsa: `leftovers` and `adoption`.
 
 The daemon and the simulator both run this package, so it uses the event loop only through `runtime`.

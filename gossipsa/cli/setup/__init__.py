@@ -4,8 +4,8 @@
 other hosts, `revocation` removes a gateway or the first gateway's authority, and `undo` reverses the setup.
 The daemon knows nothing of this package.
 
-- Planning: `proposal` (options), `addresses`, `pools` (virtual IPs), `keepalived`, `strongswan_edits`,
-  `precautions`.
+- Planning: `proposal` (options), `addresses`, `address_plan`, `pools` (virtual IPs), `keepalived`,
+  `strongswan_edits`, `precautions`, and the package `plan`.
 - Refusing harmful plans: `address_checks`, `own_address`, `charon_warnings`.
 - Applying: `terminal` asks for consent, `backup` writes the files, `switch_over` restarts the services.
 - Testing the result: `trial_move`, `verification`.

@@ -2,15 +2,19 @@
 
 - `tracking`: checks whose failure drains the gateway.
 - `arrivals`: updown scripts and ARP for clients that have moved.
-- `connections`: connection tracking and NAT entries that follow their clients.
+- `conntrack`: connection tracking and NAT entries that follow their clients.
 - `guards`: routes and rules against cleartext traffic.
 - `initiation`: tunnels that the gateway initiates.
-- `verify`: failover drills.
+- `drills`: failover drills.
 - `drift`: differences between the gateways' strongSwan configurations.
 - `radius`: accounting for clients that have moved.
 - `stops`: the drain before strongSwan stops.
 - `history`: the failover history.
 - `notify`: programs that run when a service address moves.
+- `leases`: pools of virtual IPs that gateways share.
+- `ends`: `gossipsa disconnect`, and the stored ends of sessions.
+- `reauthentication`: deadlines that follow their clients.
+- `groups`, `routed`, `address_requests`: what service addresses need beside the address itself.
 - `applications`: the stream of clients, and their attachments.
 
 In each package, the same file has the same job. The first two extend the classes in `feature` and `task`
