@@ -92,6 +92,7 @@ FAULTS = (
     _of_pair("cut-during-logins", logins.power_cut_during_logins, LOST_S, OWNER, is_lasting=True),
     Fault("poweroff", inject.poweroff, PLANNED_S, predicted_as=STOP, is_lasting=True),
     Fault("reboot", inject.reboot, PLANNED_S, predicted_as=STOP, lasts_s=0),
+    Fault("reboot-then-send", inject.reboot_then_send, PLANNED_S, lasts_s=0, layouts=["pair"]),
     Fault("rolling-reboot", inject.rolling_reboot, PLANNED_S, lasts_s=0, roles=[OWNER]),
     Fault("pause", inject.pause, LOST_S, is_lasting=True),
     Fault("charon-restart", typed(f"systemctl restart {CHARON}"), PLANNED_S, predicted_as=STOP, lasts_s=1),
@@ -165,10 +166,17 @@ FAULTS = (
     _of_routing("wan-blip", between_sites.wan(between_sites.CUT, for_s=2), NO_LOSS, ALL),
     _of_routing("wan-loss", between_sites.wan("delay 20ms 15ms loss 5%"), NO_LOSS, ALL),
     _of_routing("sites-split", between_sites.sites_split, SITE_S, ALL, is_lasting=True, lasts_s=6),
-    _without_session("provider-bgp-down", "provider"),
+    _without_session("provider-bgp-down", "uplink"),
     _without_session("inner-bgp-down", "core"),
     _of_routing("bird-stop", _stopped("bird"), LOST_S, OWNER, STANDBY, is_lasting=True),
     _of_routing("bird-dead", inject.dead("bird"), PROBED_S, OWNER, lasts_s=PROBED_S + 5),
+    _of_routing(
+        "bird-busy",
+        between_sites.power_cut_with_busy_bird,
+        between_sites.BUSY_S + LOST_S,
+        OWNER,
+        is_lasting=True,
+    ),
     _of_routing("graceful-reset", between_sites.session_reset, PROBED_S, OWNER, is_lasting=True, lasts_s=20),
     _of_routing(
         "drain-to-filtered", between_sites.drain_to_filtered, PROBED_S, OWNER, strikes_new_owner=True
