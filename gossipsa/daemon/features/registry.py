@@ -14,6 +14,7 @@ from gossipsa.daemon.features.groups.feature import GroupsFeature
 from gossipsa.daemon.features.guards.feature import GuardsFeature
 from gossipsa.daemon.features.history.feature import HistoryFeature
 from gossipsa.daemon.features.initiation.feature import InitiationFeature
+from gossipsa.daemon.features.joining.feature import JoiningFeature
 from gossipsa.daemon.features.leases.feature import LeasesFeature
 from gossipsa.daemon.features.notify.feature import NotifyFeature
 from gossipsa.daemon.features.radius.feature import RadiusFeature
@@ -38,6 +39,7 @@ FEATURES: tuple[Feature, ...] = (
     RadiusFeature(),
     ReauthenticationFeature(),
     StopsFeature(),
+    JoiningFeature(),
     HistoryFeature(),
     NotifyFeature(),
     ApplicationsFeature(),

@@ -1,4 +1,4 @@
-"""Judges a gateway that has just joined the mesh.
+"""Judges another gateway that reports that it is joining the mesh.
 
 `gossipsa setup` joins first, and then restarts charon with the ha plugin. No client relies on the new gateway
 in between, so its charon is no reason for the others to be critical.
@@ -15,38 +15,27 @@ from gossipsa.daemon.health.gateway_reasons import reachable_peers
 from gossipsa.examination import Check
 from gossipsa.status import GatewayStatus
 
-_JOINING_S = 60
-"""How long a gateway counts as new, from the issue of its mesh identity."""
-_TOGETHER_S = 3
-"""Gateways whose identities were issued within this time have formed or renewed the mesh together."""
+JOINING_CODE = "joining"
+"""The code of the finding with which a gateway reports it."""
 
 
 def allow_for_joining(reasons: Sequence[Reason], status: GatewayStatus) -> Iterator[Reason]:
     """The reasons, with the faults of a new gateway's charon as `check-problem`, which degrades the mesh."""
     joining = _joining(reasons, status)
     for each in reasons:
-        if (each.condition, each.check) == (Condition.GATEWAY_FAULT, Check.CHARON) and joining.intersection(
-            each.gateways
-        ):
-            yield replace(
-                each,
-                condition=Condition.CHECK_PROBLEM,
-                severity=Condition.CHECK_PROBLEM.severity,
-                cause=f"has just joined, and {each.cause}",
-                remedy=f"let `gossipsa setup` finish there. Otherwise, {each.remedy}",
-            )
+        is_of_charon = (each.condition, each.check) == (Condition.GATEWAY_FAULT, Check.CHARON)
+        if is_of_charon and joining.intersection(each.gateways):
+            yield replace(each, condition=Condition.CHECK_PROBLEM, severity=Condition.CHECK_PROBLEM.severity)
         else:
             yield each
 
 
 def _joining(reasons: Sequence[Reason], status: GatewayStatus) -> set[str]:
-    """The new gateways that hold no address. Empty unless this gateway has an older standby that works."""
+    """The joining gateways that hold no address. Empty unless this gateway has another standby that works."""
     faulty = {name for each in reasons if each.condition is Condition.GATEWAY_FAULT for name in each.gateways}
-    peers = reachable_peers(status)
-    standbys = [each.issued_s for each in peers if each.name not in faulty and not each.draining]
-    if not standbys:
+    joining = {name for each in reasons if each.code == JOINING_CODE for name in each.gateways}
+    # `gossipsa doctor` has no reasons from the statuses' findings and faults.
+    joining |= {each.gateway for each in status.faults if each.code == JOINING_CODE}
+    if all(each.draining or each.name in faulty | joining for each in reachable_peers(status)):
         return set()
-    now_s = status.identity.ends_s - status.identity.ends_in_s
-    since_s = max(now_s - _JOINING_S, max(status.identity.issued_s, min(standbys)) + _TOGETHER_S)
-    holders = {each.holder for each in status.addresses}
-    return {each.name for each in peers if each.issued_s > since_s} - holders
+    return joining - {status.name, *(each.holder for each in status.addresses)}
