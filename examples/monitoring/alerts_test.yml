@@ -56,7 +56,7 @@ tests:
               description: "A gateway whose mesh identity has expired is excluded from the mesh. Run `gossipsa authority renew`, then `gossipsa renew FILE` on any gateway."
       - {eval_time: 5m, alertname: GossipsaIdentityEndsNow}
 
-  - name: faults on gateways of version 0.2.0, which has no health metrics
+  - name: faults that show without the health metrics
     interval: 1m
     input_series:
       - {series: 'up{job="gossipsa", instance="a"}', values: "0x30"}

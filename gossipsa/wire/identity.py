@@ -251,7 +251,3 @@ def _is_genuine(identity: MeshIdentity) -> bool:
 def identity_statement(identity: MeshIdentity) -> bytes:
     """Return what the signature of a mesh identity covers."""
     return encode(msgspec.structs.replace(identity, signature=bytes(SIGNATURE_BYTES)))
-
-
-Identity = MeshIdentity
-"""The name in earlier releases."""
