@@ -29,7 +29,6 @@ from gossipsa.core.model.effects import (
     SendIke,
 )
 from gossipsa.core.model.inputs import Input
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.daemon.clients.counters import CounterReader
 from gossipsa.daemon.clients.ike_messages import IkeMessages
 from gossipsa.daemon.clients.ike_probe import IkeProber
@@ -61,12 +60,10 @@ class EffectDispatch:
         state: StateKeeper,
         report: Callable[[Report], None],
         hold_address: Callable[[AddressEffect], None] | None = None,
-        hear_gateway: Callable[[HeardFromGateway], None] = Unwired("EffectDispatch.hear_gateway", None),
+        hear_gateway: Callable[[HeardFromGateway], None],
         handlers: Mapping[type[Effect], Sequence[EffectHandler]],
-        hear_owned: Callable[[OwnedClientChanged | AttachmentChanged], None] = Unwired(
-            "EffectDispatch.hear_owned", None
-        ),
-        freeze: Callable[[FreezeIke], None] = Unwired("EffectDispatch.freeze", None),
+        hear_owned: Callable[[OwnedClientChanged | AttachmentChanged], None],
+        freeze: Callable[[FreezeIke], None],
     ) -> None:
         self._freeze = freeze
         self._mesh = mesh

@@ -15,6 +15,7 @@ from gossipsa.backends.reconciler.calls import Batch
 from gossipsa.backends.reconciler.entry import Step
 from gossipsa.backends.reconciler.loop import Loop
 from gossipsa.backends.reconciler.reconciler import SWEEP_S, Chore, HostEffect, Reconciler
+from gossipsa.backends.reconciler.routes import MovedSites
 from gossipsa.core.model import effects
 from gossipsa.core.model.effects import Effect, RememberEnds, TerminateClient
 from gossipsa.core.model.inputs import Input
@@ -91,6 +92,8 @@ class Driver:
             runtime=runtime,
             announces_own=True,
             report=self._report,
+            is_service_address=lambda _: False,
+            moved_sites=MovedSites((), keep=lambda _: None),
         )
         loop = _Loop(self.reconciled, answer=self.answer)
         if host.import_delay_max_ns:

@@ -62,7 +62,16 @@ async def _measure() -> dict[str, float]:
         await _install(kernel, states)
         seconds = {"unwatched": await _cpu_s(lambda: _install(kernel, states))}
         tell, reports = trio.open_memory_channel[Report](CLIENTS)
-        nursery.start_soon(Upkeep(kernel, served=lambda: states, report=tell.send_nowait).run)
+        nursery.start_soon(
+            Upkeep(
+                kernel,
+                served=lambda: states,
+                report=tell.send_nowait,
+                suspect=lambda *_: None,
+                unrepaired_clients=lambda *_: {},
+                absent_clients=lambda *_: frozenset(),
+            ).run
+        )
         # It starts with a sweep.
         seconds["sweep"] = await _cpu_s(trio.testing.wait_all_tasks_blocked)
         seconds["watched"] = await _cpu_s(lambda: _install(kernel, states))

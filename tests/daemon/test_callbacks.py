@@ -51,7 +51,6 @@ def test_every_optional_callback_is_passed():
                     optional.update(f"{node.name}.{each}" for each in _optional_callbacks(node))
                 elif isinstance(node, ast.Call) and isinstance(node.func, ast.Name):
                     passed.update(f"{node.func.id}.{each.arg}" for each in node.keywords)
-    assert "Verifier.accused" in optional
     assert not optional - passed
 
 
@@ -60,10 +59,6 @@ def test_every_optional_callback_is_passed():
     [
         ("self.gateway.inspection.unreported = ", "Inspection.unreported"),
         ("inspection.list_ikev1_with", "Inspection.ikev1"),
-        ("host.routes.moved_sites = ", "MovedSites.keep"),
-        ("freeze=self._freezer.submit,", "EffectDispatch.freeze"),
-        ("unrepaired=self._upkeep.unrepaired,", "HealthWatch.unrepaired"),
-        ("accused=self._faults.accused,", "accused"),
     ],
 )
 async def test_daemon_with_a_forgotten_connection_does_not_start(forgotten, named, tmp_path, monkeypatch):

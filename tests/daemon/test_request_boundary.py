@@ -124,7 +124,10 @@ async def test_metrics_request_that_fails_leaves_the_server_running() -> None:
 
 async def test_connections_to_gateways_survive_a_lack_of_descriptors() -> None:
     counts = Counts()
-    frames, streams = SingleFrames(counts=counts), StreamSender(limits=SenderLimits(), counts=counts)
+    frames, streams = (
+        SingleFrames(counts=counts),
+        StreamSender(limits=SenderLimits(), counts=counts, report=lambda *_: None),
+    )
 
     async def reaches(count: Count, number: int) -> None:
         async def has_reached() -> bool:

@@ -18,7 +18,6 @@ from gossipsa.backends.reconciler.entry import Entry, HandOver, KernelOnly
 from gossipsa.backends.reconciler.host import Host
 from gossipsa.backends.reconciler.numbers import KeyHistory
 from gossipsa.backends.reconciler.obstacles import Needs, needs_of, why_unfit
-from gossipsa.backends.reconciler.runtime import Signal
 from gossipsa.core.model.effects import ArmClients, ArmedClient, DisarmClients, PatchWindows
 from gossipsa.core.model.inputs import ArmingPossible, ClientsArmed, Input
 from gossipsa.errors import KernelError
@@ -64,9 +63,10 @@ class Arming:
         self._answer = answer
         self._armed: dict[ClientId, Armed] = {}
         self._waiting: list[ArmClients] = []
-        self._changed = Signal(host.runtime)
+        self._changed = host.arming_has_work
         self._review_s = -math.inf
-        host.on_reconfigured = self._review_now
+        self._reconfigurations = 0
+        """`Host.reconfigurations` at the last review."""
 
     def submit(self, effect: ArmingEffect) -> None:
         match effect:
@@ -93,8 +93,8 @@ class Arming:
     async def run(self) -> None:
         runtime = self._host.runtime
         while True:
-            if self._review_s <= runtime.now_s():
-                self._review_s = math.inf
+            if self._review_s <= runtime.now_s() or self._reconfigurations != self._host.reconfigurations:
+                self._review_s, self._reconfigurations = math.inf, self._host.reconfigurations
                 await self._answer([ArmingPossible(lost=self._drop_outdated())])
             elif self._waiting:
                 offers = self._waiting.pop(0).clients
@@ -104,10 +104,6 @@ class Arming:
             else:
                 with runtime.move_on_at(self._review_s):
                     await self._changed.wait()
-
-    def _review_now(self) -> None:
-        self._review_s = -math.inf
-        self._changed.notify()
 
     def _drop_outdated(self) -> tuple[ClientId, ...]:
         host = self._host

@@ -17,14 +17,13 @@ from gossipsa.backends.reconciler.client_parts import Sas, counters_in, sa_ids
 from gossipsa.backends.reconciler.entry import Absent, Entry, KernelOnly, Phase, Step
 from gossipsa.backends.reconciler.leftovers import Leftovers
 from gossipsa.backends.reconciler.lingering import still_lingering
-from gossipsa.backends.reconciler.routes import Routes
-from gossipsa.backends.reconciler.runtime import Runtime
+from gossipsa.backends.reconciler.routes import MovedSites, Routes
+from gossipsa.backends.reconciler.runtime import Runtime, Signal
 from gossipsa.backends.reconciler.scopes import Scopes, scope_sources
 from gossipsa.backends.reconciler.served import ServedTraffic
 from gossipsa.backends.reconciler.table import Table
 from gossipsa.core.model.effects import OutboundNumbers, Report
 from gossipsa.core.model.inputs import Input
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ClientState
@@ -57,12 +56,13 @@ class Host:
 
     Args:
         paths: None if the IKE daemon installs every client itself.
-        announces_own: see `Routes`.
+        announces_own, moved_sites: see `Routes`.
 
     Attributes:
         served: the clients whose traffic is never blocked or unrouted for another client's sake.
         answers: the inputs that the loop has yet to pass to the core.
-        on_reconfigured: called when the IKE daemon's files or the tunnel interfaces have changed.
+        reconfigurations: how often the IKE daemon's files or the tunnel interfaces have changed.
+        arming_has_work: wakes `Arming`, which must review its clients after such a change.
     """
 
     def __init__(
@@ -75,9 +75,8 @@ class Host:
         runtime: Runtime,
         announces_own: bool,
         report: Callable[[Report], None],
-        is_service_address: Callable[[IpAddress], bool] = Unwired(
-            "Host.is_service_address", False, by_driver=True
-        ),
+        is_service_address: Callable[[IpAddress], bool],
+        moved_sites: MovedSites,
     ) -> None:
         self.kernel, self.ike, self.paths = kernel, ike, paths
         self.safeguards, self.runtime, self.report = safeguards, runtime, report
@@ -87,11 +86,14 @@ class Host:
         self.scopes = Scopes(scope_sources(kernel, ike))
         self.served = ServedTraffic(self.scopes)
         self.blocks = Blocks(kernel, runtime, self.scopes, self.served, self.table.entries)
-        self.routes = Routes(kernel, self.calls, self.table.entries, announces_own=announces_own)
+        self.routes = Routes(
+            kernel, self.calls, self.table.entries, announces_own=announces_own, moved_sites=moved_sites
+        )
         self.leftovers = Leftovers(self.scopes)
         self.ike_restarts = 0
         self.answers: list[Input] = []
-        self.on_reconfigured: Callable[[], None] = Unwired("Host.on_reconfigured", None)
+        self.reconfigurations = 0
+        self.arming_has_work = Signal(runtime)
 
     def report_failures(self, event: str, batch: Batch, *, once_for: Step | None = None) -> None:
         """Report each client that has failed; with `once_for`, not again when that step is retried."""
@@ -104,7 +106,8 @@ class Host:
         before, unusable = self.scopes.policies, self.scopes.unusable
         await self.scopes.refresh()
         if (before, unusable) != (self.scopes.policies, self.scopes.unusable):
-            self.on_reconfigured()
+            self.reconfigurations += 1
+            self.arming_has_work.notify()
         if changed := {child for (_, child), _ in before.items() ^ self.scopes.policies.items()}:
             for entry in tuple(self.table.entries.values()):
                 if any(child.name in changed for child in entry.state.children):

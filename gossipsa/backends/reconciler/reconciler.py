@@ -39,7 +39,6 @@ from gossipsa.core.model.inputs import (
     IkeDaemonStarted,
     Input,
 )
-from gossipsa.core.model.wiring import require_wired
 from gossipsa.errors import IkeDaemonError, IkeDaemonUnavailableError
 from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.errors import IkeMessageError
@@ -87,7 +86,6 @@ class Reconciler:
         self._removed: set[ClientId] | None = None
         """During an adoption, the clients that the core has given up since it began."""
         self._adopted = host.runtime.new_event()
-        require_wired(self, package="gossipsa.backends.reconciler")
 
     async def run(self) -> None:
         """Work until cancelled. A step that has begun is finished first."""

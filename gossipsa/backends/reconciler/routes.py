@@ -13,7 +13,6 @@ from gossipsa.backends.reconciler.calls import Batch, Calls
 from gossipsa.backends.reconciler.client_parts import client_routes
 from gossipsa.backends.reconciler.entry import Entry
 from gossipsa.backends.reconciler.shared_use import SharedUse
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.identifiers import ClientId, IpAddress
 
 _SHARERS_MAX = 4
@@ -33,8 +32,8 @@ class MovedSites:
 
     def __init__(
         self,
-        known: Iterable[Destination] = (),
-        keep: Callable[[Collection[Destination]], None] = Unwired("MovedSites.keep", None, by_driver=True),
+        known: Iterable[Destination],
+        keep: Callable[[Collection[Destination]], None],
     ) -> None:
         self._networks = dict.fromkeys(known)
         self._keep = keep
@@ -67,11 +66,16 @@ class Routes:
 
     Attributes:
         inherited: the generations of the routes that an earlier instance left.
-        moved_sites: a driver with a state directory replaces this before the first step.
     """
 
     def __init__(
-        self, kernel: Kernel, calls: Calls, entries: Mapping[ClientId, Entry], *, announces_own: bool
+        self,
+        kernel: Kernel,
+        calls: Calls,
+        entries: Mapping[ClientId, Entry],
+        *,
+        announces_own: bool,
+        moved_sites: MovedSites,
     ) -> None:
         self._kernel = kernel
         self._calls = calls
@@ -81,7 +85,7 @@ class Routes:
         self._destinations: SharedUse[Destination] = SharedUse()
         self._spared: SharedUse[Destination] = SharedUse()
         """The inherited routes of clients whose CHILD_SAs only the IKE daemon knows."""
-        self.moved_sites = MovedSites()
+        self._moved_sites = moved_sites
         self.inherited: dict[Destination, int] = {}
 
     def want(self, entry: Entry, generation: int, *, has_moved: bool) -> None:
@@ -158,14 +162,14 @@ class Routes:
             if route.destination in self.inherited:
                 # The record may have been lost in the restart. A former owner's route must not win again.
                 self.want(entry, self.inherited[route.destination], has_moved=True)
-        routed.is_ours = routed.is_ours or self.moved_sites.has_any(routes)
+        routed.is_ours = routed.is_ours or self._moved_sites.has_any(routes)
         routed.routes = routes if routed.is_ours else ()
         self._note_moved(routed.routes)
         return released if routed.is_ours else ()
 
     def _note_moved(self, routes: tuple[ClientRoute, ...]) -> None:
         if not self._announces_own:
-            self.moved_sites.add(routes)
+            self._moved_sites.add(routes)
 
     def _ranked(self, entry: Entry) -> list[ClientRoute]:
         """Return a client's routes, each with the SAs and the highest generation of all that share it."""

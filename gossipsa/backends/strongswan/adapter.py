@@ -65,7 +65,6 @@ from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE
 from gossipsa.core.model.ikev1 import Ikev1Peer
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.inputs import Deletion, RekeyTimesListed, TerminationsFound
-from gossipsa.core.model.wiring import require_wired
 from gossipsa.errors import CallerError, ClientNotHeldError, IkeDaemonError
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
@@ -96,7 +95,13 @@ class Charon:
         self._settings = settings
         self._socket = ha_socket
         self._table = ClientTable(limits=limits)
-        self._follower = CharonFollower(settings, ha_socket, self._table, needs_kernel_sas=needs_kernel_sas)
+        self._follower = CharonFollower(
+            settings,
+            ha_socket,
+            self._table,
+            needs_kernel_sas=needs_kernel_sas,
+            forget_successor=self._forget_successor,
+        )
         self._configured = ConfiguredChildren()
         self._importer = Importer(self._follower.sender)
         self._activator = Activator(self._follower.sender)
@@ -105,13 +110,10 @@ class Charon:
         """Clients whose import may have been sent, even if it failed, until they are active or forgotten."""
         self._forgotten: dict[IkeSpis, tuple[IpAddress, ...]] = {}
         """The last IKE_SAs that `forget_clients` has deleted, with their virtual IPs."""
-        self._follower.forget_successor = self._forget_successor
         self._pools = AddressPools(
             self._follower, settings.address_pools, connections_wait_s=settings.connections_wait_ns / 1e9
         )
-        self._follower.resync.is_closed = self._pools.is_closed
         self.leases = LeaseWatcher()
-        require_wired(self, package="gossipsa.backends.strongswan")
 
     @classmethod
     def open(

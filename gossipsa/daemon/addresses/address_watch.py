@@ -21,7 +21,6 @@ from gossipsa.core.model.inputs import (
     Input,
     MeshAddressFound,
 )
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.daemon.addresses.address_holder import AddressHolder
 from gossipsa.daemon.addresses.host_address_list import follow_host_addresses
 from gossipsa.daemon.addresses.mesh_address import MeshAddress
@@ -57,8 +56,8 @@ class AddressWatch:
         guards: MoveGuards | None = None,
         keep: Callable[[Repair], Awaitable[None]] | None = None,
         kernel: Kernel | None = None,
-        report: Callable[[Report], None] = Unwired("AddressWatch.report", None),
-        gained: Callable[[], None] = Unwired("AddressWatch.gained", None),
+        report: Callable[[Report], None],
+        gained: Callable[[], None],
     ) -> None:
         self._gained = gained
         self.unfinished = UnfinishedMoves(report)

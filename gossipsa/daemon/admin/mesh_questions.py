@@ -17,7 +17,6 @@ from gossipsa.core.inspection.inspection import Inspection
 from gossipsa.core.model.effects import HeardFromGateway, Report
 from gossipsa.core.model.inputs import Input, MoveClient, SayToGateway
 from gossipsa.core.model.questions import ANSWER_BYTES_MAX, AnswerGateway, AskGateway
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.swim.token_bucket import SenderTokenBuckets
 from gossipsa.daemon.admin.admin_client import DaemonRefusedError, DaemonUnreachableError, decode_answer
 from gossipsa.daemon.admin.gateway_answers import (
@@ -99,7 +98,7 @@ class MeshQuestions:
         tell: Callable[[Input], Awaitable[None]],
         examine: Callable[[], Awaitable[Examination]] | None = None,
         report: Callable[[Report], None] = log_failure,
-        knows_all_clients: Callable[[], bool] = Unwired("MeshQuestions.knows_all_clients", True),
+        knows_all_clients: Callable[[], bool],
         recent: Callable[[float], Awaitable[Examination | None]] | None = None,
         note: Callable[[str, Mapping[str, Any]], Awaitable[None]] | None = None,
         judge_stop: Callable[[StopCost, GatewayStatus], StopCost] = lambda stop, _: stop,

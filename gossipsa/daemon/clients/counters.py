@@ -18,7 +18,6 @@ from gossipsa.backends.reconciler.reconciler import Reconciler
 from gossipsa.backends.reconciler.sa_table import SaTable
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import CountersRead, Input
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.daemon.metrics.counts import Count, Counts
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId, IpAddress
@@ -63,9 +62,9 @@ class CounterReader:
         counts: Counts,
         report: Callable[[Report], None],
         compare: Callable[[Mapping[SaId, KernelSa]], Awaitable[None]] | None = None,
-        observe: Callable[[list[Traffic]], None] = Unwired("CounterReader.observe", None),
+        observe: Callable[[list[Traffic]], None],
         witness: EspWitness | None = None,
-        has_other_tunnels: Callable[[], object] = Unwired("CounterReader.has_other_tunnels", False),
+        has_other_tunnels: Callable[[], object],
     ) -> None:
         self._has_other_tunnels = has_other_tunnels
         self._witness = witness

@@ -26,7 +26,6 @@ from gossipsa.core.model.inputs import (
 )
 from gossipsa.core.model.pinhole_datagrams import decode_knock
 from gossipsa.core.model.ticket_datagrams import peek_datagram
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
 from gossipsa.daemon.gathered_inputs import gather
 from gossipsa.daemon.metrics.counts import Count, Counts
@@ -71,10 +70,10 @@ class IkeMessages:
         *,
         counts: Counts,
         clock: Callable[[], int] = monotonic_ns,
-        report: Callable[[Report], None] = Unwired("IkeMessages.report", None),
+        report: Callable[[Report], None],
         tell: Callable[[Input], Awaitable[None]] | None = None,
-        hear: Callable[[IkeDatagram], None] = Unwired("IkeMessages.hear", None),
-        refused: Callable[[IpAddress], None] = Unwired("IkeMessages.refused", None),
+        hear: Callable[[IkeDatagram], None],
+        refused: Callable[[IpAddress], None],
     ) -> None:
         self._hear, self._refused = hear, refused
         self._report = report

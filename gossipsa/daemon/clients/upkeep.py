@@ -18,7 +18,6 @@ from gossipsa.backends.kernel.repair import Repair, Repaired
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 from gossipsa.backends.reconciler.client_parts import sa_pairs
 from gossipsa.core.model.effects import Report
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.daemon.clients.refused_replies import RefusedReplies
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import ClientId
@@ -62,9 +61,9 @@ class Upkeep:
         *,
         served: Callable[[], Iterable[ClientState]],
         report: Callable[[Report], None],
-        suspect: Callable[[Iterable[SaId] | None], None] = Unwired("Upkeep.suspect", None),
-        unrepaired_clients: Callable[[], Mapping[ClientId, str]] = Unwired("Upkeep.unrepaired_clients", {}),
-        absent_clients: Callable[[], Set[ClientId]] = Unwired("Upkeep.absent_clients", frozenset()),
+        suspect: Callable[[Iterable[SaId] | None], None],
+        unrepaired_clients: Callable[[], Mapping[ClientId, str]],
+        absent_clients: Callable[[], Set[ClientId]],
         lift_surplus_blocks: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint,
     ) -> None:
         self.replies = RefusedReplies(kernel)

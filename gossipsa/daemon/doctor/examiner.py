@@ -9,7 +9,6 @@ from functools import partial
 import trio
 
 from gossipsa.core.model.effects import Report
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.conntrack_check import check_conntrack
 from gossipsa.daemon.finding_codes import Code
@@ -45,8 +44,8 @@ class Examiner:
         configuration: Callable[[], Configuration],
         *,
         report: Callable[[Report], None],
-        is_busy: Callable[[], bool] = Unwired("Examiner.is_busy", False),
-        examined: Callable[[], None] = Unwired("Examiner.examined", None),
+        is_busy: Callable[[], bool],
+        examined: Callable[[], None],
     ) -> None:
         self._examined = examined
         self._configuration = configuration

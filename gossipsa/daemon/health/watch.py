@@ -11,7 +11,6 @@ from msgspec.structs import replace
 from gossipsa.core.drain import DrainReason
 from gossipsa.core.inspection.inspection import Inspection
 from gossipsa.core.model.inputs import FaultsFound, IkeProbeAnswered, Input
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.daemon.clients.ike_probe import IkeProber
 from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.state.roster import Roster
@@ -47,7 +46,7 @@ class HealthWatch:
         has_ike_daemons: bool,
         add_faults: Callable[[FaultsFound], FaultsFound],
         tell: Callable[[Input], Awaitable[None]],
-        unrepaired: Callable[[], tuple[str, ...]] = Unwired("HealthWatch.unrepaired", ()),
+        unrepaired: Callable[[], tuple[str, ...]],
     ) -> None:
         self._unrepaired = unrepaired
         self._inspection = inspection

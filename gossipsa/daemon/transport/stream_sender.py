@@ -12,7 +12,6 @@ import msgspec
 import trio
 
 from gossipsa.core.model.effects import Report
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.daemon.metrics.counts import Count, Counts
 from gossipsa.daemon.request_boundary import RequestBoundary
 from gossipsa.daemon.transport.framing import encode_frame
@@ -95,7 +94,7 @@ class StreamSender:
         *,
         limits: SenderLimits,
         counts: Counts,
-        report: Callable[[Report], None] = Unwired("StreamSender.report", None),
+        report: Callable[[Report], None],
     ) -> None:
         self._limits = limits
         self._counts = counts

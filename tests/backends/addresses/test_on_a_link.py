@@ -332,7 +332,17 @@ async def test_inside_a_notification_brings_an_address_and_its_route_back(link, 
                 listed=listed,
                 fixed=frozenset,
                 tell=told.send,
-                keep=partial(Upkeep(kernel, served=tuple, report=told.send_nowait).keep, "addresses"),
+                keep=partial(
+                    Upkeep(
+                        kernel,
+                        served=tuple,
+                        report=told.send_nowait,
+                        suspect=lambda *_: None,
+                        unrepaired_clients=lambda *_: {},
+                        absent_clients=lambda *_: frozenset(),
+                    ).keep,
+                    "addresses",
+                ),
             )
             nursery.start_soon(holder.run)
             await heard.receive()

@@ -17,6 +17,7 @@ from gossipsa.backends.reconciler.client_parts import block_of, inbound_id, outb
 from gossipsa.backends.reconciler.host import Host, Safeguards
 from gossipsa.backends.reconciler.loop import Loop
 from gossipsa.backends.reconciler.reconciler import HostEffect, Reconciler
+from gossipsa.backends.reconciler.routes import MovedSites
 from gossipsa.backends.reconciler.runtime import TrioRuntime
 from gossipsa.core.model.effects import Report, RestoreClient, RouteClient
 from gossipsa.core.model.inputs import IkeDaemonStarted, Input
@@ -65,6 +66,8 @@ def make_host(kernel, ike, report, *, paths=None, announces_own=False) -> Host:
         runtime=TrioRuntime(),
         announces_own=announces_own,
         report=report,
+        is_service_address=lambda _: False,
+        moved_sites=MovedSites((), lambda _: None),
     )
 
 

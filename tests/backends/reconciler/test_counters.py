@@ -40,6 +40,8 @@ def _reader(bench: Bench, counts: Counts | None = None) -> CounterReader:
         interval_s=1.0,
         counts=counts or Counts(),
         report=bench.reports.append,
+        observe=lambda *_: None,
+        has_other_tunnels=lambda *_: False,
     )
 
 

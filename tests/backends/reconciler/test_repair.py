@@ -79,6 +79,8 @@ async def test_a_client_that_only_the_core_still_has_is_reported(bench: Bench, a
         served=list,
         report=reports.append,
         absent_clients=lambda: bench.reconciler.absent(owned),
+        suspect=lambda *_: None,
+        unrepaired_clients=lambda *_: {},
     )
     nursery.start_soon(upkeep.audit_clients)
     await bench.do(RemoveClient(client=client, epoch=1, state=state))

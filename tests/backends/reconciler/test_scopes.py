@@ -212,7 +212,7 @@ async def test_moved_site_is_routed_after_a_restart_between_sessions(
 ):
     async def start():
         await bench.start()
-        bench.host.routes.moved_sites = MovedSites(
+        bench.host.routes._moved_sites = MovedSites(
             read_sites(tmp_path), lambda known: write_sites(tmp_path, known)
         )
 

@@ -119,7 +119,7 @@ class BenchedGateway:
             counts=counts,
             report=lambda _: None,
         )
-        self._streams = StreamSender(limits=SenderLimits(), counts=counts)
+        self._streams = StreamSender(limits=SenderLimits(), counts=counts, report=lambda *_: None)
         self._timed_core = _TimedCore(self.core)
         self._loop = RunLoop(
             self._timed_core, unread=unread, carry_out=self._carry_out, clock_ns=monotonic_ns

@@ -92,7 +92,9 @@ def test_changes_of_the_host_are_followed_inside(tmp_path):
 
         with trio.fail_after(20):
             async with trio.open_nursery() as nursery:
-                await AddressWatch(configuration, charon, tell=tell).start(nursery)
+                await AddressWatch(
+                    configuration, charon, tell=tell, report=lambda *_: None, gained=lambda *_: None
+                ).start(nursery)
                 assert {private, ip_address(SECONDARY)} <= (await on_host.receive()).addresses
                 ip(f"address add {V6}/64 dev eth0 nodad")
                 assert await told.receive() == AddressesFound(addresses=(public, v6), translated=(private,))
@@ -118,7 +120,13 @@ def test_a_renumbered_linked_address_leaves_the_holder_inside(tmp_path):
         tell, told = trio.open_memory_channel(99)
         with trio.fail_after(20):
             async with trio.open_nursery() as nursery:
-                await AddressWatch(configuration, DirectInstall(None), tell=tell.send).start(nursery)
+                await AddressWatch(
+                    configuration,
+                    DirectInstall(None),
+                    tell=tell.send,
+                    report=lambda *_: None,
+                    gained=lambda *_: None,
+                ).start(nursery)
                 while not isinstance(await told.receive(), AddressesThere):
                     pass
                 while new not in await trio.to_thread.run_sync(present_addresses):  # noqa: ASYNC110
@@ -148,7 +156,14 @@ def test_an_address_from_the_network_configuration_is_held_inside(tmp_path, has_
 
         with trio.fail_after(20):
             async with trio.open_nursery() as nursery:
-                watch = AddressWatch(configuration, DirectInstall(None), tell=tell.send, keep=keep)
+                watch = AddressWatch(
+                    configuration,
+                    DirectInstall(None),
+                    tell=tell.send,
+                    keep=keep,
+                    report=lambda *_: None,
+                    gained=lambda *_: None,
+                )
                 await watch.start(nursery)
                 while not isinstance(found := await told.receive(), AddressesThere):
                     pass

@@ -56,7 +56,12 @@ def test_what_is_no_ike_is_ignored() -> None:
 async def test_answer_of_a_client_reaches_the_core(nursery: trio.Nursery) -> None:
     kernel, counts = RecordingKernel(), Counts()
     inputs, arrivals = input_channel()
-    nursery.start_soon(IkeMessages(kernel, counts=counts).receive, inputs)
+    nursery.start_soon(
+        IkeMessages(
+            kernel, counts=counts, report=lambda *_: None, hear=lambda *_: None, refused=lambda *_: None
+        ).receive,
+        inputs,
+    )
     init = _message(ExchangeType.IKE_SA_INIT, is_response=False)
     answer = _message(ExchangeType.INFORMATIONAL, is_response=True)
     for datagram in (init, answer):
@@ -72,7 +77,9 @@ async def test_message_that_the_kernel_refuses_is_counted_and_all_others_go_out(
 ) -> None:
     kernel, counts = RecordingKernel(), Counts()
     kernel.ike_refusals.append(KernelError("no route", errno=101))
-    messages = IkeMessages(kernel, counts=counts)
+    messages = IkeMessages(
+        kernel, counts=counts, report=lambda *_: None, hear=lambda *_: None, refused=lambda *_: None
+    )
     nursery.start_soon(messages.send_waiting)
     for number in range(200):
         messages.send(SendIke(source=GATEWAY, destination=CLIENT, data=bytes([number])))
@@ -88,7 +95,14 @@ async def test_knocks_reach_the_core_up_to_a_limit(nursery: trio.Nursery) -> Non
     now_ns = 5 * NS_PER_S
     kernel = RecordingKernel()
     inputs, arrivals = input_channel(2 * KNOCKS_A_SECOND_MAX)
-    messages = IkeMessages(kernel, counts=Counts(), clock=lambda: now_ns)
+    messages = IkeMessages(
+        kernel,
+        counts=Counts(),
+        clock=lambda: now_ns,
+        report=lambda *_: None,
+        hear=lambda *_: None,
+        refused=lambda *_: None,
+    )
     nursery.start_soon(messages.receive, inputs)
     knock = PinholeKeepalive(IkeSpis(b"i" * 8, b"r" * 8), 7)
     datagram = IkeDatagram(CLIENT, GATEWAY, encode_knock(knock))
@@ -129,7 +143,18 @@ async def test_flood_of_probes_displaces_no_prober_unnoticed(nursery, sources, e
         async for arrival in arrivals:
             seen.update(it.source for it in getattr(arrival, "inputs", (arrival,)))
 
-    nursery.start_soon(IkeMessages(kernel, counts=Counts(), clock=lambda: 0, tell=tell).receive, inputs)
+    nursery.start_soon(
+        IkeMessages(
+            kernel,
+            counts=Counts(),
+            clock=lambda: 0,
+            tell=tell,
+            report=lambda *_: None,
+            hear=lambda *_: None,
+            refused=lambda *_: None,
+        ).receive,
+        inputs,
+    )
     nursery.start_soon(collect)
     for datagram in (*_probes(sources, each), IkeDatagram(CLIENT, GATEWAY, b"\xa1\0\0")):
         await kernel.incoming_ike.send(datagram)

@@ -31,7 +31,9 @@ async def _after_an_echo(nursery, *errors):
     kernel = RecordingKernel()
     kernel.ike_refusals += (KernelError("refused", errno=each) for each in reversed(errors))
     replies = RefusedReplies(kernel)
-    messages = IkeMessages(kernel, counts=Counts(), refused=replies.suspect)
+    messages = IkeMessages(
+        kernel, counts=Counts(), refused=replies.suspect, report=lambda *_: None, hear=lambda *_: None
+    )
     nursery.start_soon(messages.send_waiting)
     messages.send(SendIke(source=GATEWAY, destination=GATEWAY, data=b"\xa2id"))
     await trio.sleep(1)

@@ -110,7 +110,14 @@ async def test_pools_stay_guarded_through_an_unreadable_file_and_a_refusal(tmp_p
     monkeypatch.setenv("STRONGSWAN_CONF", str(tmp_path / "strongswan.conf"))
     monkeypatch.setenv("SWANCTL_DIR", str(tmp_path))
     file.write_text(f"connections {{ c {{ pools = p }} }}\npools {{ p {{ addrs = {POOL} }} }}")
-    upkeep = Upkeep(None, served=tuple, report=reports.append)
+    upkeep = Upkeep(
+        None,
+        served=tuple,
+        report=reports.append,
+        suspect=lambda *_: None,
+        unrepaired_clients=lambda *_: {},
+        absent_clients=lambda *_: frozenset(),
+    )
     task = RoutedTask(SimpleNamespace(kernel=Kernel(), report=reports.append, note_unrepaired=upkeep.note))
     await task._follow_pools()
     file.write_text("connections {")

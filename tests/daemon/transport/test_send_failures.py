@@ -87,7 +87,14 @@ def test_redirect_sent_is_logged_only_once_the_redirect_has_left_the_host():
         events.append(observed.report)
 
     async def main():
-        messages = IkeMessages(host, counts=counts, report=events.append, tell=tell)
+        messages = IkeMessages(
+            host,
+            counts=counts,
+            report=events.append,
+            tell=tell,
+            hear=lambda *_: None,
+            refused=lambda *_: None,
+        )
 
         async def send(exchange):
             data = _message(exchange, is_response=False).data

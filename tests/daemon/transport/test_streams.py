@@ -73,7 +73,7 @@ async def _until(condition: Callable[[], bool]) -> None:
 
 async def test_frames_arrive_in_order(nursery: trio.Nursery) -> None:
     async with listening() as here:
-        sender = StreamSender(limits=QUICK, counts=Counts())
+        sender = StreamSender(limits=QUICK, counts=Counts(), report=lambda *_: None)
         for number in range(5):
             sender.send(A, here.endpoint, bytes([number]))
         nursery.start_soon(sender.run)
@@ -85,7 +85,7 @@ async def test_frames_arrive_in_order(nursery: trio.Nursery) -> None:
 
 async def test_gateway_is_connected_before_there_is_anything_to_say(nursery: trio.Nursery) -> None:
     async with listening() as here:
-        sender = StreamSender(limits=QUICK, counts=Counts())
+        sender = StreamSender(limits=QUICK, counts=Counts(), report=lambda *_: None)
         nursery.start_soon(sender.run)
         sender.open(A, here.endpoint)
         await _until(lambda: here.listener.open_connections() == 1 and sender.connected() == 1)
@@ -94,7 +94,7 @@ async def test_gateway_is_connected_before_there_is_anything_to_say(nursery: tri
 
 async def test_stream_follows_a_gateway_that_moves(nursery: trio.Nursery) -> None:
     async with listening() as here, listening() as there:
-        sender = StreamSender(limits=QUICK, counts=Counts())
+        sender = StreamSender(limits=QUICK, counts=Counts(), report=lambda *_: None)
         nursery.start_soon(sender.run)
         sender.open(A, here.endpoint)
         await _until(lambda: here.listener.open_connections() == 1)
@@ -106,7 +106,7 @@ async def test_stream_follows_a_gateway_that_moves(nursery: trio.Nursery) -> Non
 async def test_closed_stream_is_not_made_again_and_its_frames_are_dropped(nursery: trio.Nursery) -> None:
     counts = Counts()
     async with listening() as here:
-        sender = StreamSender(limits=QUICK, counts=counts)
+        sender = StreamSender(limits=QUICK, counts=counts, report=lambda *_: None)
         nursery.start_soon(sender.run)
         sender.open(A, here.endpoint)
         sender.send(B, unused_endpoint(), b"to nobody")
@@ -126,7 +126,7 @@ async def test_unreachable_gateway_keeps_its_newest_frames_and_nobody_else_waits
     nowhere = unused_endpoint()
     counts = Counts()
     async with listening() as here:
-        sender = StreamSender(limits=QUICK, counts=counts)
+        sender = StreamSender(limits=QUICK, counts=counts, report=lambda *_: None)
         nursery.start_soon(sender.run)
         for number in range(20):
             sender.send(A, nowhere, bytes([number]))
@@ -146,7 +146,7 @@ async def test_gateway_that_does_not_read_blocks_nobody(nursery: trio.Nursery) -
     counts = Counts()
     with stuck:
         async with listening() as here:
-            sender = StreamSender(limits=QUICK, counts=counts)
+            sender = StreamSender(limits=QUICK, counts=counts, report=lambda *_: None)
             nursery.start_soon(sender.run)
             # More than both socket buffers hold; nobody accepts, the kernel's backlog does.
             for _ in range(8):
@@ -160,7 +160,7 @@ async def test_gateway_that_does_not_read_blocks_nobody(nursery: trio.Nursery) -
 async def test_broken_connection_is_made_again(nursery: trio.Nursery) -> None:
     bound, endpoint = tcp_listener()
     with bound:
-        sender = StreamSender(limits=QUICK, counts=Counts())
+        sender = StreamSender(limits=QUICK, counts=Counts(), report=lambda *_: None)
         nursery.start_soon(sender.run)
         sender.send(A, endpoint, b"first")
         listener = trio.socket.from_stdlib_socket(bound)
@@ -297,7 +297,7 @@ async def test_idle_stranger_goes_when_there_are_no_files_left(monkeypatch: pyte
 
 async def test_slow_core_makes_senders_wait_and_loses_no_frame(nursery: trio.Nursery) -> None:
     async with listening(channel_size=0) as here:
-        sender = StreamSender(limits=SenderLimits(), counts=Counts())
+        sender = StreamSender(limits=SenderLimits(), counts=Counts(), report=lambda *_: None)
         nursery.start_soon(sender.run)
         for number in range(100):
             sender.send(A, here.endpoint, bytes([number]))
@@ -322,7 +322,7 @@ async def test_reset_connection_disturbs_nothing() -> None:
 
 async def test_frame_for_a_new_gateway_while_the_daemon_ends_is_no_error() -> None:
     counts = Counts()
-    streams = StreamSender(limits=QUICK, counts=counts)
+    streams = StreamSender(limits=QUICK, counts=counts, report=lambda *_: None)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(streams.run)
         await wait_all_tasks_blocked()

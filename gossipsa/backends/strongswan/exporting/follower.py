@@ -85,7 +85,6 @@ from gossipsa.core.model.inputs import (
     IkeDaemonStarted,
     IkeDaemonStopped,
 )
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId, Endpoint, IpAddress
 from gossipsa.ipsec.security_association import ClientState, IkeSpis, Uncarried
@@ -149,6 +148,8 @@ class CharonSession:
     """Names of charon's loaded plugins, without kernel-libipsec if SAs need not be in the kernel."""
     has_named_segments: bool = False
     """True if charon or its configuration has confirmed the segment count."""
+    open_segments: set[int] = field(default_factory=set)
+    """The segments whose share of the pools `AddressPools` has opened."""
     silence: IkeDaemonError | None = None
     barriers: list[IkeDaemonEvent] = field(default_factory=list)
     """One event for each mark on the connection `events`, to be emitted when that mark is read."""
@@ -196,6 +197,7 @@ class CharonFollower:
         ha_socket: HaSocket,
         table: ClientTable,
         *,
+        forget_successor: Callable[[ClientId, IkeSpis], bool],
         needs_kernel_sas: bool = False,
     ) -> None:
         self._harmless_plugins = frozenset(() if needs_kernel_sas else ("kernel-libipsec",))
@@ -214,9 +216,7 @@ class CharonFollower:
         self._session: CharonSession | None = None
         self._last_process: CharonProcess | str | None = None
         self._from_dead_charon: tuple[ClientId, ...] = ()
-        self.forget_successor: Callable[[ClientId, IkeSpis], bool] = Unwired(
-            "CharonFollower.forget_successor", False
-        )
+        self._forget_successor = forget_successor
         """Gets a new client that has come from a rekey. Returns True if it is not to be reported."""
         self._owed: list[HaMessage] = []
         self._may_read = trio.Event()
@@ -226,7 +226,7 @@ class CharonFollower:
         self.moved_in_flip: dict[ClientId, bool] = {}
         self.unknown_keys = UnknownKeys(table)
         self.unread = UnreadClients(self)
-        self.resync = Resync(self)
+        self.resync = Resync(self, settings)
         self.sweep = Sweep(self, settings)
         self.requests = OpenRequests(self, settings)
         self.unseen = UnseenDeletions()
@@ -422,7 +422,7 @@ class CharonFollower:
         replaced = self.table.unknown_predecessor(spis_of(message)) if is_update else None
         events = self.table.handle(self._with_own_address(message) if is_update else message, now_ns=now_ns)
         if replaced is not None and events:
-            if self.forget_successor(events[0].client, replaced):
+            if self._forget_successor(events[0].client, replaced):
                 return
             if self.unseen.may_be_recorded(replaced):
                 self.unseen.rekeyed(replaced, events[0].client)

@@ -10,7 +10,7 @@ Source: strongSwan, src/libcharon/plugins/ha/ha_cache.c.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Mapping, Set
+from collections.abc import Mapping, Set
 from typing import TYPE_CHECKING
 
 import trio
@@ -19,8 +19,8 @@ from gossipsa.backends.strongswan.ha.ha_attributes import Attribute, MessageType
 from gossipsa.backends.strongswan.ha.ha_codec import HaMessage, IkeId, encode_in_each
 from gossipsa.backends.strongswan.importing.import_plan import segment_flip_messages
 from gossipsa.backends.strongswan.segments import segment_of
+from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S, CharonSettings
 from gossipsa.backends.strongswan.vici.sa_listing import PASSIVE, ListedIkeSa
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.security_association import IkeSpis
 
@@ -37,15 +37,14 @@ class Resync:
         asked: the listing of each IKE_SA that was asked for and has not arrived. None is asked for twice.
         due: the segments that wait for their resync.
         is_repeating: True while charon's messages may be repetitions.
-        is_closed: tells whether a segment must stay inactive, because a flip would open its pools.
     """
 
-    def __init__(self, follower: CharonFollower) -> None:
+    def __init__(self, follower: CharonFollower, settings: CharonSettings) -> None:
         self._follower = follower
         self.asked: dict[IkeSpis, ListedIkeSa] = {}
         self.due: set[int] = set()
         self.is_repeating = False
-        self.is_closed: Callable[[int], bool] = Unwired("Resync.is_closed", False)
+        self._has_pools = bool(settings.address_pools)
 
     def want_all(self) -> None:
         self.due.update(range(1, self._follower.segment_count + 1))
@@ -79,10 +78,15 @@ class Resync:
                 if follower.session is not session:
                     return
                 if segment not in map(self._segment, in_the_way) and (
-                    has_leased or not self.is_closed(segment)
+                    has_leased or not self._is_closed(segment, session)
                 ):
                     await self._repeat(segment, session)
         follower.counters["resyncs"] += not self.due
+
+    def _is_closed(self, segment: int, session: CharonSession) -> bool:
+        """True if a flip would open a share of the pools that may still wait for its reservations."""
+        is_early = trio.current_time() - session.began_s < POOL_FALLBACK_S
+        return self._has_pools and is_early and segment not in session.open_segments
 
     async def _repeat(self, segment: int, session: CharonSession) -> None:
         follower = self._follower

@@ -67,7 +67,6 @@ class _Marks:
     all_marked_s: float = -math.inf
     connections: set[str] = field(default_factory=set)
     """The connections that charon had when the marks were set."""
-    open_segments: set[int] = field(default_factory=set)
 
     def with_pools(self, connections: Iterable[str]) -> list[str]:
         """Return the connections that may have a pool, sorted."""
@@ -121,7 +120,7 @@ class AddressPools:
             if marks is None or not self._follower.is_up or marks.session is not self._follower.session:
                 continue
             now_s = trio.current_time()
-            is_closed = len(marks.open_segments) < self._follower.segment_count
+            is_closed = len(marks.session.open_segments) < self._follower.segment_count
             is_early = now_s - marks.session.began_s < 2 * POOL_FALLBACK_S
             if (is_closed and is_early) or not set(marks.session.connections or ()) <= marks.connections:
                 with suppress(IkeDaemonError):
@@ -137,13 +136,6 @@ class AddressPools:
         if self._charon is not None and self._charon.session is not session:
             connections = session.connections or await session.listing.connections()
             await self._mark(session, self._charon.with_pools(connections), [*self._kept_s, *self._wanted])
-
-    def is_closed(self, segment: int) -> bool:
-        """True if a segment's share of the pools may still wait for `keep`. Raises CharonUnavailableError."""
-        session, marks = self._follower.session, self._charon
-        if marks is not None and marks.session is session and segment in marks.open_segments:
-            return False
-        return bool(self._networks) and trio.current_time() - session.began_s < POOL_FALLBACK_S
 
     def leave_marked(self, state: ClientState) -> Iterator[HaMessage]:
         """The message that keeps a client's virtual IPs, if any, reserved when its IKE_SA is deleted."""
@@ -224,7 +216,7 @@ class AddressPools:
         being set up, and 6.0.1 crashes while doing so.
         """
         session, count = marks.session, self._follower.segment_count
-        closed = set(range(1, count + 1)) - marks.open_segments
+        closed = set(range(1, count + 1)) - marks.session.open_segments
         if not closed:
             return
         is_overdue = trio.current_time() - session.began_s >= HALF_OPEN_WAIT_S
@@ -245,7 +237,7 @@ class AddressPools:
             HaMessage(MessageType.SEGMENT_DROP, ((Attribute.SEGMENT, each),)) for each in sorted(closed)
         ]
         await self._follower.sender.send_until_read(encode_in_each(messages, session.wire_formats))
-        marks.open_segments |= closed
+        marks.session.open_segments |= closed
 
 
 def _destroys_half_open(session: CharonSession) -> bool:

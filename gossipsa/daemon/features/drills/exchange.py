@@ -10,7 +10,6 @@ import trio
 from gossipsa.core.model.effects import HeardFromGateway, Report
 from gossipsa.core.model.inputs import Input, SayToGateway
 from gossipsa.core.model.questions import AnswerGateway, AskGateway
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.daemon.features.drills.messages import (
     ANSWER_DECODER,
     REQUEST_DECODER,
@@ -56,7 +55,7 @@ class Exchange:
         answer: Callable[[GatewayName, Request], Awaitable[Answer]],
         tell: Callable[[Input], Awaitable[None]],
         report: Callable[[Report], None],
-        is_live: Callable[[GatewayName], bool] = Unwired("Exchange.is_live", True),
+        is_live: Callable[[GatewayName], bool],
     ) -> None:
         self._is_live = is_live
         self._name = name

@@ -20,7 +20,6 @@ from gossipsa.backends.strongswan.files.charon_configuration import (
     read_charon_configuration,
 )
 from gossipsa.core.model.effects import Report
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.features.arrivals.charon_queries import CharonQueries
 from gossipsa.daemon.features.arrivals.links import connected_networks
@@ -113,8 +112,8 @@ class Participant:
         configuration: Callable[[], Configuration],
         *,
         report: Callable[[Report], None],
-        open_relay: Callable[[Watch], ReplyRelay | None] = Unwired("Participant.open_relay", None),
-        is_busy: Callable[[], bool] = Unwired("Participant.is_busy", False),
+        open_relay: Callable[[Watch], ReplyRelay | None],
+        is_busy: Callable[[], bool],
     ) -> None:
         self._is_busy = is_busy
         self._routers = Routers()

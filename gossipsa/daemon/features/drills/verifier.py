@@ -15,7 +15,6 @@ from gossipsa.core.drain import DrainReason
 from gossipsa.core.inspection.inspection import Inspection
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import DrillsFailed, Input
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.features.arrivals.links import connected_networks
 from gossipsa.daemon.features.drills.carriers import Carriers
@@ -68,8 +67,8 @@ class Verifier:
         is_busy: Callable[[], bool],
         tell: Callable[[Input], Awaitable[None]],
         report: Callable[[Report], None],
-        accused: Callable[[], frozenset[GatewayName]] = Unwired("Verifier.accused", frozenset()),
-        examine: Callable[[], None] = Unwired("Verifier.examine", None),
+        accused: Callable[[], frozenset[GatewayName]],
+        examine: Callable[[], None],
     ) -> None:
         self._inspection, self._own = inspection, inspection.name
         self._configuration = configuration

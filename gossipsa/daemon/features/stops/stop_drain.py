@@ -26,7 +26,6 @@ from gossipsa.core.model.inputs import (
     Input,
     StopDrainRequested,
 )
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.daemon.features.stops.drain_progress import (
     OVERTIME_S,
     StopProgress,
@@ -84,7 +83,7 @@ class StopDrain:
         tell: Callable[[Input], Awaitable[None]],
         waiting_effects: Callable[[], int],
         silence_departed: Callable[[float], Awaitable[None]],
-        report: Callable[[Report], None] = Unwired("StopDrain.report", None),
+        report: Callable[[Report], None],
     ) -> None:
         self._silence_departed = silence_departed
         self._report = report

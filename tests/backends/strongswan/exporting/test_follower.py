@@ -37,7 +37,7 @@ def follower_behind(clients, nursery):
         each for sa in sas for each in (ike_add(sa), ike_update(sa), child_add(sa, sa.responder[0] << 16))
     )
     socket = WaitingMessages(encode(each, FORMATS[0]) for each in messages)
-    follower = CharonFollower(CharonSettings(), socket, ClientTable())
+    follower = CharonFollower(CharonSettings(), socket, ClientTable(), forget_successor=lambda *_: False)
     follower.peer = SimpleNamespace(refusal=lambda: None)
     follower._session = CharonSession(
         events=None,

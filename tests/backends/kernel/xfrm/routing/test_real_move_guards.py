@@ -104,7 +104,16 @@ async def test_host_is_guarded_ahead_and_after_a_flush(real_policy_rig: XfrmRig)
     guards = standby(real_policy_rig.kernel, l2tp(), l2tp(peer=CLIENT + 1))
     async with trio.open_nursery() as nursery:
         nursery.start_soon(guards.run)
-        nursery.start_soon(Upkeep(real_policy_rig.kernel, served=tuple, report=lambda _: None).run)
+        nursery.start_soon(
+            Upkeep(
+                real_policy_rig.kernel,
+                served=tuple,
+                report=lambda _: None,
+                suspect=lambda *_: None,
+                unrepaired_clients=lambda *_: {},
+                absent_clients=lambda *_: frozenset(),
+            ).run
+        )
         await eventually(lambda: not sends())
         run("ip xfrm policy flush")
         await eventually(lambda: not sends())

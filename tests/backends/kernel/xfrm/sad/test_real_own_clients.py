@@ -32,7 +32,13 @@ async def test_nothing_is_written_before_numbers_come_near_those_of_others(
     reconciler.ike_daemon_started(IkeDaemonStarted(resumed=False))
     nursery.start_soon(reconciler.run)
     reader = CounterReader(
-        reconciler, CreatorLimits(host), interval_s=1.0, counts=Counts(), report=reports.append
+        reconciler,
+        CreatorLimits(host),
+        interval_s=1.0,
+        counts=Counts(),
+        report=reports.append,
+        observe=lambda *_: None,
+        has_other_tunnels=lambda *_: False,
     )
     before = run("ip -s xfrm state")
     assert "soft (INF)(packets), hard (INF)(packets)" in before

@@ -57,6 +57,8 @@ async def kept(kernel: XfrmKernel) -> AsyncIterator[Seen]:
         served=lambda: [STATE],
         report=lambda report: seen.events.append(report.event),
         suspect=seen.suspects.append,
+        unrepaired_clients=lambda *_: {},
+        absent_clients=lambda *_: frozenset(),
     )
     async with trio.open_nursery() as nursery:
         nursery.start_soon(seen.upkeep.run)
