@@ -40,10 +40,7 @@ from gossipsa.core.model.questions import Question
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.core.model.wiring import require_wired
 from gossipsa.core.replica_set import ReplicaSet
-from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.placement import Placement
-from gossipsa.core.replication.replicator import Replicator
-from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.steady_time import SteadyTime
 from gossipsa.core.swim.member import MemberView
 from gossipsa.core.swim.swim import Swim
@@ -134,11 +131,21 @@ class Gateway:
             mesh=self._mesh,
             outbox=self._outbox,
         )
-        ledger = LaneLedger()
-        store = RecordStore(ledger)
-        replicator = self._replicator = Replicator(me=me, settings=settings.replication, ledger=ledger)
         self._left_in_drain: set[ClientId] = set()
         given_keys = GivenKeys(keyring=keyring, entropy=entropy)
+        self._clients = Clients(
+            me=me,
+            settings=settings,
+            keyring=keyring,
+            peers=self._mesh,
+            given_keys=given_keys,
+            outbox=self._outbox,
+            random=random,
+            entropy=entropy,
+            called_owners=called_owners,
+        )
+        store = self._clients.store
+        replicator = self._replicator = self._clients.replicator
         self._replica_set = ReplicaSet(
             copies=settings.replication.replicas,
             placement=Placement(
@@ -155,20 +162,6 @@ class Gateway:
             contacts=self._contacts,
             outbox=self._outbox,
             awaited=given_keys.owners,
-        )
-        self._clients = Clients(
-            me=me,
-            settings=settings,
-            keyring=keyring,
-            peers=self._mesh,
-            ledger=ledger,
-            store=store,
-            replicator=replicator,
-            given_keys=given_keys,
-            outbox=self._outbox,
-            random=random,
-            entropy=entropy,
-            called_owners=called_owners,
         )
         self._membership = MembershipChanges(
             swim=self._swim,

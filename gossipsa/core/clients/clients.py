@@ -23,10 +23,7 @@ from gossipsa.core.model import inputs
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox, StateMessage
 from gossipsa.core.model.settings import GatewaySettings
-from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.owned_record import OwnedRecord
-from gossipsa.core.replication.replicator import Replicator
-from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.tickets.given_keys import GivenKeys
 from gossipsa.identifiers import BootId, ClientId, GatewayInstance, GatewayName
 from gossipsa.wire.keyring import Keyring
@@ -36,7 +33,7 @@ class Clients:
     """Replication and failover behind one interface. Effects and messages go to the outbox.
 
     Args:
-        ledger, store, replicator, given_keys: shared with replica placement and with inspection.
+        given_keys: shared with replica placement.
     """
 
     def __init__(
@@ -46,9 +43,6 @@ class Clients:
         settings: GatewaySettings,
         keyring: Keyring,
         peers: Members,
-        ledger: LaneLedger,
-        store: RecordStore,
-        replicator: Replicator,
         given_keys: GivenKeys,
         outbox: Outbox,
         random: Random,
@@ -62,9 +56,6 @@ class Clients:
             settings=settings,
             keyring=keyring,
             peers=peers,
-            ledger=ledger,
-            store=store,
-            replicator=replicator,
             given_keys=given_keys,
             outbox=outbox,
             random=random,
@@ -74,7 +65,8 @@ class Clients:
         self._scheduler = schedule_parts(parts)
         self._inputs = InputRouter(parts)
         self._is_draining = False
-        self._store = store
+        self.store = parts.store
+        self.replicator = parts.replicator
         self.service_addresses = parts.service_addresses
         self.uplink = parts.uplink
         self.protection = parts.protection
@@ -218,11 +210,11 @@ class Clients:
     def drop_kept(self, *, now_ns: int) -> None:
         """Drop all copies: this gateway may no longer take over other gateways' clients."""
         # This gateway is out of the mesh, so these drops say nothing about the clients.
-        on_drop, self._store.on_drop = self._store.on_drop, None
+        on_drop, self.store.on_drop = self.store.on_drop, None
         self._parts.departures.end_all()
         self._parts.kept_records.drop_all(now_ns=now_ns)
         self._parts.tickets.resume_nobody()
-        self._store.on_drop = on_drop
+        self.store.on_drop = on_drop
 
     # Membership changes: `Membership` says what each means.
 

@@ -98,9 +98,6 @@ class Parts:
         settings: GatewaySettings,
         keyring: Keyring,
         peers: Members,
-        ledger: LaneLedger,
-        store: RecordStore,
-        replicator: Replicator,
         given_keys: GivenKeys,
         outbox: Outbox,
         random: Random,
@@ -109,11 +106,9 @@ class Parts:
     ) -> None:
         self.members = peers
         notifications = self.notifications = NotificationRouter(self)
-        ledger.before_loss = notifications.losing_lanes
-        store.on_change, store.on_amendment = notifications.copy_changed, notifications.copy_amended
-        store.on_counters = notifications.counters_changed
-        self.store = store
-        self.replicator = replicator
+        ledger = self.ledger = LaneLedger(notifications)
+        store = self.store = RecordStore(ledger, notifications)
+        replicator = self.replicator = Replicator(me=me, settings=settings.replication, ledger=ledger)
         self.outbox = outbox
         self.has_joined = False
         """True once this gateway has learned all members of the mesh."""

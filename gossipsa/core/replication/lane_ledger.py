@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Callable
 
-from gossipsa.core.model.wiring import Unwired
+from gossipsa.core.replication.copy_observer import CopyObserver
 from gossipsa.core.replication.interning import Interned
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ipsec.lanes import LaneBook, NumberRange, lanes_of
@@ -23,12 +22,11 @@ class LaneLedger:
 
     Attributes:
         keeps_spares: keep lanes for sharing (rule R11) after they were used or their record has left.
-        before_loss: called with a client before any lanes or numbers of its keys are given up.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, observer: CopyObserver) -> None:
         self.keeps_spares = False
-        self.before_loss: Callable[[ClientId], None] = Unwired("LaneLedger.before_loss", None)
+        self._observer = observer
         self._leftovers: list[tuple[KeyId, tuple[GatewayName, ...]]] = []
         self._books: dict[KeyId, LaneBook] = {}
         self._retired: OrderedDict[KeyId, LaneBook] = OrderedDict()
@@ -57,7 +55,7 @@ class LaneLedger:
 
     def share(self, key: KeyId, count: int) -> int:
         """Give away at most `count` lanes, for use above the book's `floor_for_others`."""
-        self.before_loss(key[0])
+        self._observer.losing_lanes(key[0])
         book, lanes = self.book(key).share(count)
         self._update(key, book)
         return lanes
@@ -76,7 +74,7 @@ class LaneLedger:
 
     def give(self, key: KeyId, *, in_use: NumberRange | None) -> int:
         """Give away lanes of a key, except those covering `in_use`. Return 0 if too few are left."""
-        self.before_loss(key[0])
+        self._observer.losing_lanes(key[0])
         book, lanes = self.book(key).give(keep=lanes_of(in_use) if in_use else 0)
         if lanes:
             self._keep(key, book)
@@ -84,13 +82,13 @@ class LaneLedger:
 
     def spend(self, key: KeyId, numbers: NumberRange) -> None:
         """Give up a range for good, because some of its numbers may have been sent."""
-        self.before_loss(key[0])
+        self._observer.losing_lanes(key[0])
         book, lanes = self.book(key).reserve(numbers), lanes_of(numbers)
         self._update(key, book.set_aside(lanes) if self.keeps_spares else book.without(lanes))
 
     def set_aside(self, key: KeyId, heirs: tuple[GatewayName, ...]) -> None:
         """Retire a key whose record has left this gateway, but may live on at one of `heirs`."""
-        self.before_loss(key[0])
+        self._observer.losing_lanes(key[0])
         if not self.keeps_spares:
             self.burn(key)
         elif (book := self._books.pop(key, None) or self._retired.get(key)) is not None:
@@ -104,7 +102,7 @@ class LaneLedger:
 
     def burn(self, key: KeyId) -> None:
         """Give up a key's lanes for good, because the key or its client is gone."""
-        self.before_loss(key[0])
+        self._observer.losing_lanes(key[0])
         book = self._books.pop(key, None) or self._retired.get(key)
         if book is not None:
             self._retire(key, book.burn())

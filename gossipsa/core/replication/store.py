@@ -9,8 +9,8 @@ from itertools import chain
 from gossipsa.core.model.record import ClientRecord, KeyNumbers, Version
 from gossipsa.core.model.replication_messages import Amendment, CounterUpdate, RecordCopy, RecordVersion
 from gossipsa.core.model.shards import shard_of
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.client_index import ClientIndex
+from gossipsa.core.replication.copy_observer import CopyObserver
 from gossipsa.core.replication.lane_ledger import KeyId, LaneLedger
 from gossipsa.core.replication.packed_record import LatelyRead, PackedRecord, Packer
 from gossipsa.core.replication.peer_index import PeerKeys, peer_keys
@@ -39,7 +39,8 @@ def key_ids(record: ClientRecord) -> tuple[KeyId, ...]:
 class RecordStore:
     """Copies of other gateways' records. The higher (epoch, sequence) wins; grants are accepted once."""
 
-    def __init__(self, ledger: LaneLedger) -> None:
+    def __init__(self, ledger: LaneLedger, observer: CopyObserver) -> None:
+        self._observer = observer
         self._ledger = ledger
         self._packer = Packer()
         self._lately_read = LatelyRead(_LATELY_READ_MAX)
@@ -60,11 +61,6 @@ class RecordStore:
         """By the responder SPI of the current IKE_SA, which is enough to identify it."""
         self.on_drop: Callable[[PackedRecord], None] | None = None
         """Observes the records that `drop` removes."""
-        self.on_change: Callable[[ClientId], None] = Unwired("RecordStore.on_change", None)
-        """Observes the copies that are stored, removed or found unfit, or get a rival or a higher ceiling."""
-        self.on_amendment: Callable[[ClientId], None] = Unwired("RecordStore.on_amendment", None)
-        """Observes changes of a copy's replicas, or of the message ID of the gateway's next request."""
-        self.on_counters: Callable[[ClientId], None] = Unwired("RecordStore.on_counters", None)
 
     def __len__(self) -> int:
         return len(self._records)
@@ -190,7 +186,7 @@ class RecordStore:
         kept = self._records[client]
         kept.obstacle = obstacle
         if obstacle:
-            self.on_change(client)
+            self._observer.copy_changed(client)
             self._unfit[client] = None
         else:
             self._unfit.pop(client, None)
@@ -241,7 +237,7 @@ class RecordStore:
         if packed.is_found_as(kept):
             self._parts[packed.owner] += packed.parts - kept.parts
             self._records[record.client] = packed
-            self.on_change(record.client)
+            self._observer.copy_changed(record.client)
         else:
             self._unlink(record.client)
             self._link(record.client, packed)
@@ -267,7 +263,7 @@ class RecordStore:
                 return None
             kept.sequence = amended.sequence
             if (kept.replicas, kept.message_id_initiator) != (replicas, amended.message_id_initiator):
-                self.on_amendment(amended.client)
+                self._observer.copy_amended(amended.client)
             if kept.replicas != replicas:
                 kept.replicas = self._packer.replicas(replicas)
                 kept.parts += more
@@ -314,7 +310,7 @@ class RecordStore:
             return None
         if kept.epoch == update.epoch and kept.count(update.counters):
             self._note_activity(kept)
-        self.on_counters(update.client)
+        self._observer.counters_changed(update.client)
         return kept.unpack() if kept.epoch > update.epoch else None
 
     def received_here(self, client: ClientId, counters: tuple[SaCounters, ...]) -> None:
@@ -323,13 +319,13 @@ class RecordStore:
         kept = self._records.get(client)
         if kept is not None:
             kept.count(counters)
-            self.on_counters(client)
+            self._observer.counters_changed(client)
 
     def raise_ceilings(self, client: ClientId, ceilings: Mapping[int, int]) -> None:
         """Record the highest sequence numbers, by outbound SPI, that a claiming standby may send."""
         if (kept := self._records.get(client)) is not None:
             kept.raise_ceilings(ceilings)
-            self.on_change(client)
+            self._observer.copy_changed(client)
 
     def _succeed(
         self, record: ClientRecord, kept: PackedRecord, known: tuple[KeyNumbers, ...]
@@ -370,10 +366,10 @@ class RecordStore:
         self._peers.replace(client, (), packed.peer_keys)
         rivals = self._peers.with_any(packed.peer_keys) + self._of_address.with_any(packed.virtual_addresses)
         for each in dict.fromkeys(self._of_ike_sa.of(packed.responder_spi) + rivals):
-            self.on_change(each)
+            self._observer.copy_changed(each)
 
     def _unlink(self, client: ClientId) -> None:
-        self.on_change(client)
+        self._observer.copy_changed(client)
         packed = self._records.pop(client)
         self._lately_read.forget(client)
         self._unfit.pop(client, None)

@@ -25,6 +25,7 @@ from gossipsa.wire.codec import encode
 from gossipsa.wire.sessions import OVERHEAD_BYTES
 from tests.bench.state.clients import make_client
 from tests.bench.state.figures import AntiEntropy
+from tests.core.unobserved import UNOBSERVED
 
 _S = 1_000_000_000
 _OWNER = GatewayInstance(GatewayName("owner"), BootId(b"o" * 16))
@@ -35,8 +36,8 @@ _GATEWAY = Endpoint(IPv4Address("10.0.0.1"), 4500)
 def measure_anti_entropy(*, records: int, differences: int) -> AntiEntropy:
     """The replica lost some records that it had acknowledged. One comparison of everything."""
     settings = ReplicationSettings(unacknowledged_records_max=65_536)
-    owner = Replicator(me=_OWNER, settings=settings, ledger=LaneLedger())
-    store = RecordStore(LaneLedger())
+    owner = Replicator(me=_OWNER, settings=settings, ledger=LaneLedger(UNOBSERVED))
+    store = RecordStore(LaneLedger(UNOBSERVED), UNOBSERVED)
     owner.place(((_REPLICA,),) * SHARD_COUNT, alive=[_REPLICA])
     clients = []
     for index in range(records):

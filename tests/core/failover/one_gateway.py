@@ -16,10 +16,7 @@ from gossipsa.core.model.record import ClientRecord, KeyNumbers
 from gossipsa.core.model.replication_messages import LaneGrant, RecordCopy
 from gossipsa.core.model.settings import AddressSettings, GatewaySettings, ReplicationSettings
 from gossipsa.core.model.uplink import FAILURES_FOR_DOWN
-from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.owned_record import Copy
-from gossipsa.core.replication.replicator import Replicator
-from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.swim.settings import LAN
 from gossipsa.core.tickets.given_keys import GivenKeys
 from gossipsa.identifiers import Endpoint, Epoch, GatewayInstance
@@ -69,7 +66,7 @@ class OneGateway(Parts):
     """
 
     def __init__(self, by="lan", *, replicas=2):
-        self.peers, self.ledger = KnownMembers(ME, OWNER, REPLICA, SPARE, own=ME), LaneLedger()
+        self.peers = KnownMembers(ME, OWNER, REPLICA, SPARE, own=ME)
         own, random = Endpoint(IPv4Address("192.0.2.1"), 4500), Random(1)
         self.settings = GatewaySettings(
             ike_addresses=(own.address,),
@@ -83,9 +80,6 @@ class OneGateway(Parts):
             settings=self.settings,
             keyring=_keyring(),
             peers=self.peers,
-            ledger=self.ledger,
-            store=RecordStore(self.ledger),
-            replicator=Replicator(me=ME, settings=self.settings.replication, ledger=self.ledger),
             given_keys=GivenKeys(keyring=_keyring(), entropy=random.randbytes),
             outbox=Outbox(),
             random=random,

@@ -53,7 +53,7 @@ def make_shared(
 ) -> FailoverDependencies:
     """`own`: where the IKE daemon listens."""
     settings = GatewaySettings(ike_addresses=own or (GATEWAY.address,), mesh_endpoint=GATEWAY, swim=LAN)
-    ledger = LaneLedger()
+    ledger = LaneLedger(UNOBSERVED)
     if replicator is None:
         replicator = Replicator(me=me, settings=ReplicationSettings(), ledger=ledger)
     outbox = Outbox() if outbox is None else outbox
@@ -63,7 +63,7 @@ def make_shared(
         settings=settings,
         peers=peers,
         replicator=replicator,
-        store=RecordStore(ledger),
+        store=RecordStore(ledger, UNOBSERVED),
         ledger=ledger,
         told_addresses=AdvertisedAddresses(
             me=me.gateway, own=own, peers=peers, places=no_service_addresses(peers)

@@ -32,6 +32,7 @@ from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayInstance, Gatew
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.wire.codec import encode
 from tests.client_states import after_a_rekey, after_a_request, make_client_state
+from tests.core.unobserved import UNOBSERVED
 
 SECOND = 1_000_000_000
 OWNER = GatewayInstance(GatewayName("a"), BootId(b"a" * 16))
@@ -51,8 +52,8 @@ class Pair:
 
     def __init__(self, clients: int) -> None:
         self.random = Random(1)
-        self.owner = Replicator(me=OWNER, settings=ReplicationSettings(), ledger=LaneLedger())
-        self.store = RecordStore(LaneLedger())
+        self.owner = Replicator(me=OWNER, settings=ReplicationSettings(), ledger=LaneLedger(UNOBSERVED))
+        self.store = RecordStore(LaneLedger(UNOBSERVED), UNOBSERVED)
         self.auditor = Auditor(replicator=self.owner, interval_ns=60 * SECOND, entropy=self.random.randbytes)
         self.audited = Audited(self.store)
         self.now_ns = SECOND
@@ -250,7 +251,7 @@ MANGLED: tuple[Callable[[AuditShards], ShardDifference], ...] = (
 
 def a_record(pair: Pair, number: int) -> ClientRecord:
     """One that the owner's present boot once had, and has not any more."""
-    other = Replicator(me=OWNER, settings=ReplicationSettings(), ledger=LaneLedger())
+    other = Replicator(me=OWNER, settings=ReplicationSettings(), ledger=LaneLedger(UNOBSERVED))
     return other.create(client_id(number), state(number)).record
 
 

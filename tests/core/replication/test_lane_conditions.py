@@ -5,6 +5,7 @@ import pytest
 from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.ipsec.lanes import ALL_LANES, LANE_PACKETS, ROUND_PACKETS, SHARED_FIRST, lanes_of
 from tests.core.replication.test_lane_ledger import KEY, sharing
+from tests.core.unobserved import UNOBSERVED
 
 
 @pytest.mark.parametrize("is_retired", [False, True])
@@ -59,7 +60,7 @@ def test_messages_without_new_lanes_cost_no_numbers():
 
 
 def test_without_sharing_used_lanes_are_gone():
-    ledger = LaneLedger()
+    ledger = LaneLedger(UNOBSERVED)
     ledger.accept(KEY, 0xFF)
     ledger.spend(KEY, ledger.choose(KEY, above=0))
     assert ledger.book(KEY).lanes == 0xF0

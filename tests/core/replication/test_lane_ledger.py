@@ -9,12 +9,13 @@ import pytest
 from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.identifiers import BootId, ClientId, GatewayInstance, GatewayName
 from gossipsa.ipsec.lanes import LANE_COUNT, LANE_PACKETS, SHARED_FIRST
+from tests.core.unobserved import UNOBSERVED
 
 KEY = (ClientId(bytes(16)), 1, GatewayInstance(GatewayName("a"), BootId(bytes(16))))
 
 
 def sharing() -> LaneLedger:
-    ledger = LaneLedger()
+    ledger = LaneLedger(UNOBSERVED)
     ledger.keeps_spares = True
     return ledger
 

@@ -16,6 +16,7 @@ from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ClientState
 from tests.client_states import make_child, make_client_state
 from tests.core.replication.test_replicator import OWNER, client_id
+from tests.core.unobserved import UNOBSERVED
 
 CLIENTS = 3
 SPIS = 8
@@ -53,7 +54,7 @@ steps = st.lists(
 def test_index_knows_what_a_look_at_all_clients_would_find(
     history: list[tuple[str, int, list[int], list[IpAddress]]],
 ) -> None:
-    replicator = Replicator(me=OWNER, settings=ReplicationSettings(), ledger=LaneLedger())
+    replicator = Replicator(me=OWNER, settings=ReplicationSettings(), ledger=LaneLedger(UNOBSERVED))
     for what, number, spis, addresses in history:
         client, state = client_id(number), state_with(number, spis, addresses)
         owned = replicator.get(client)

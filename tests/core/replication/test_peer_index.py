@@ -19,6 +19,7 @@ from gossipsa.identifiers import BootId, ClientId, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import ClientState, Identity
 from gossipsa.ipsec.traffic_selector import TrafficSelector
 from tests.client_states import make_client_state
+from tests.core.unobserved import UNOBSERVED
 
 OWNER = GatewayInstance(GatewayName("a"), BootId(b"a" * 16))
 HOLDERS = tuple(
@@ -56,7 +57,7 @@ def client(number: int) -> ClientId:
 @pytest.fixture
 def replicator() -> Replicator:
     """Every shard has replicas of its own."""
-    replicator = Replicator(me=OWNER, settings=ReplicationSettings(), ledger=LaneLedger())
+    replicator = Replicator(me=OWNER, settings=ReplicationSettings(), ledger=LaneLedger(UNOBSERVED))
     shards = tuple((HOLDERS[n % 8], HOLDERS[(n // 8 + n + 1) % 8]) for n in range(SHARD_COUNT))
     replicator.place(shards, alive=ALIVE)
     return replicator
@@ -94,7 +95,7 @@ def test_connection_whose_networks_are_told_later_joins_the_others(replicator: R
 
 
 def test_peer_is_found_before_its_virtual_address_is_told(replicator: Replicator) -> None:
-    store = RecordStore(LaneLedger())
+    store = RecordStore(LaneLedger(UNOBSERVED), UNOBSERVED)
     old = replicator.create(client(1), with_address(make_state(1, address="10.99.0.1"), "10.99.0.1")).record
     store.put(RecordCopy(record=old))
     new = replicator.create(client(2), make_state(2, address="10.99.0.1")).record
@@ -103,8 +104,8 @@ def test_peer_is_found_before_its_virtual_address_is_told(replicator: Replicator
 
 
 def test_peer_without_virtual_address_is_found_by_what_is_behind_it() -> None:
-    store = RecordStore(LaneLedger())
-    replicator = Replicator(me=OWNER, settings=ReplicationSettings(), ledger=LaneLedger())
+    store = RecordStore(LaneLedger(UNOBSERVED), UNOBSERVED)
+    replicator = Replicator(me=OWNER, settings=ReplicationSettings(), ledger=LaneLedger(UNOBSERVED))
     store.put(RecordCopy(record=replicator.create(client(1), make_state(1)).record))
     assert len(store.predecessors(replicator.create(client(2), make_state(2)).record)) == 1
     other = replicator.create(client(3), make_state(3, network="10.50.2")).record
@@ -145,7 +146,7 @@ def test_client_of_which_no_child_sa_is_known_yet_is_found_by_its_ike_sa(replica
 def test_copy_with_another_child_sa_is_found_by_what_lies_behind_that(
     replicator: Replicator, network: str
 ) -> None:
-    store = RecordStore(LaneLedger())
+    store = RecordStore(LaneLedger(UNOBSERVED), UNOBSERVED)
     first = make_state(1)
     store.put(RecordCopy(record=replicator.create(client(1), first).record))
     rekeyed = msgspec.structs.replace(first, children=make_state(2, network=network).children)

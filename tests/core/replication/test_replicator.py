@@ -31,6 +31,7 @@ from gossipsa.ipsec.lanes import ALL_LANES
 from gossipsa.ipsec.security_association import SaCounters
 from gossipsa.wire.codec import Decoder, encode
 from tests.client_states import make_child, make_client_state
+from tests.core.unobserved import UNOBSERVED
 
 OWNER = GatewayInstance(GatewayName("a"), BootId(b"a" * 16))
 B, C, D = (GatewayInstance(GatewayName(name), BootId(name.encode() * 16)) for name in "bcd")
@@ -50,10 +51,10 @@ class Mesh:
 
     def __init__(self) -> None:
         self.random = Random(3)
-        self.ledger = LaneLedger()
+        self.ledger = LaneLedger(UNOBSERVED)
         self.owner = Replicator(me=OWNER, settings=SETTINGS, ledger=self.ledger)
-        self.ledgers = {holder: LaneLedger() for holder in (B, C, D)}
-        self.stores = {holder: RecordStore(self.ledgers[holder]) for holder in (B, C, D)}
+        self.ledgers = {holder: LaneLedger(UNOBSERVED) for holder in (B, C, D)}
+        self.stores = {holder: RecordStore(self.ledgers[holder], UNOBSERVED) for holder in (B, C, D)}
         self.now_ns = 0
 
     def deliver(self, *, lost: frozenset[GatewayInstance] = frozenset(), answers_lost: bool = False) -> None:

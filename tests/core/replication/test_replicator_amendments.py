@@ -15,6 +15,7 @@ from gossipsa.identifiers import Epoch, GatewayName
 from tests.client_states import after_a_request, make_child, make_client_state
 from tests.core.replication.test_replicator import SECOND, SETTINGS, B, C, D, Mesh, client_id, everywhere
 from tests.core.replication.test_store_predecessors import make_record
+from tests.core.unobserved import UNOBSERVED
 
 OWNER = GatewayName("owner")
 
@@ -148,7 +149,7 @@ def test_copies_that_were_dropped_meanwhile_are_new_ones_with_lanes_of_their_own
     ("since", "sequence", "taken"), [(1, 9, True), (5, 9, True), (6, 9, False), (1, 5, False)]
 )
 def test_only_a_record_that_is_else_the_same_is_amended(since: int, sequence: int, taken: bool) -> None:
-    store = RecordStore(LaneLedger())
+    store = RecordStore(LaneLedger(UNOBSERVED), UNOBSERVED)
     record = msgspec.structs.replace(make_record(1), sequence=5)
     store.put(RecordCopy(record=record))
     amended = amendment(record, sequence=sequence, since=since)
@@ -158,7 +159,7 @@ def test_only_a_record_that_is_else_the_same_is_amended(since: int, sequence: in
 
 
 def test_nobody_moves_records_of_another_or_of_a_newer_epoch() -> None:
-    store = RecordStore(LaneLedger())
+    store = RecordStore(LaneLedger(UNOBSERVED), UNOBSERVED)
     record = make_record(1)
     store.put(RecordCopy(record=record))
     amended = amendment(record, sequence=2, since=1)
@@ -171,7 +172,7 @@ def test_nobody_moves_records_of_another_or_of_a_newer_epoch() -> None:
 
 
 def test_replicas_count_as_parts_wherever_they_come_from(monkeypatch: pytest.MonkeyPatch) -> None:
-    store = RecordStore(LaneLedger())
+    store = RecordStore(LaneLedger(UNOBSERVED), UNOBSERVED)
     record = make_record(1)
     store.put(RecordCopy(record=record))
     monkeypatch.setattr(store_module, "OWNER_PARTS_MAX", record.parts + 2)

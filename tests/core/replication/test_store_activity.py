@@ -11,6 +11,7 @@ from gossipsa.core.replication.store import RecordStore
 from gossipsa.ipsec.security_association import SaCounters
 from tests.core.replication.test_replicator_amendments import amendment
 from tests.core.replication.test_store_predecessors import make_record
+from tests.core.unobserved import UNOBSERVED
 
 
 def update(record: ClientRecord, *, sent: int, received: int) -> CounterUpdate:
@@ -26,7 +27,7 @@ def update(record: ClientRecord, *, sent: int, received: int) -> CounterUpdate:
 
 
 def test_client_that_sent_is_more_active_than_one_that_only_received() -> None:
-    store = RecordStore(LaneLedger())
+    store = RecordStore(LaneLedger(UNOBSERVED), UNOBSERVED)
     one, other = make_record(1), make_record(2)
     for record in (one, other):
         store.put(RecordCopy(record=record))
@@ -38,7 +39,7 @@ def test_client_that_sent_is_more_active_than_one_that_only_received() -> None:
 
 
 def test_other_replicas_for_a_record_are_no_activity_of_its_client() -> None:
-    store = RecordStore(LaneLedger())
+    store = RecordStore(LaneLedger(UNOBSERVED), UNOBSERVED)
     one, other = make_record(1), make_record(2)
     for record in (one, other):
         store.put(RecordCopy(record=record))
@@ -47,7 +48,7 @@ def test_other_replicas_for_a_record_are_no_activity_of_its_client() -> None:
 
 
 def test_request_is_activity_of_its_client() -> None:
-    store = RecordStore(LaneLedger())
+    store = RecordStore(LaneLedger(UNOBSERVED), UNOBSERVED)
     one, other = make_record(1), make_record(2)
     for record in (one, other):
         store.put(RecordCopy(record=record))
@@ -58,7 +59,7 @@ def test_request_is_activity_of_its_client() -> None:
 
 
 def test_client_that_is_forgotten_was_never_active() -> None:
-    store = RecordStore(LaneLedger())
+    store = RecordStore(LaneLedger(UNOBSERVED), UNOBSERVED)
     record = make_record(1)
     store.put(RecordCopy(record=record))
     assert store.activity(record.client) > 0

@@ -15,6 +15,7 @@ from gossipsa.core.replication.store import RecordStore
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName
 from gossipsa.ipsec.security_association import Identity
 from tests.client_states import make_client_state
+from tests.core.unobserved import UNOBSERVED
 
 VIRTUAL = IPv4Address("10.99.0.1")
 
@@ -37,7 +38,7 @@ def make_record(number: int, *, identity: str = "carol", address: IPv4Address = 
 
 @pytest.fixture
 def store() -> RecordStore:
-    store = RecordStore(LaneLedger())
+    store = RecordStore(LaneLedger(UNOBSERVED), UNOBSERVED)
     store.put(RecordCopy(record=make_record(1)))
     return store
 
