@@ -67,11 +67,11 @@ GUARDS = {
         "tests/daemon/doctor/test_examination.py",
         "tests/cli/inspect/test_safe_stop.py",
         "tests/core/addresses/test_reachability.py",
+        "tests/core/clients/test_parts.py",
         f"{_LAN}::test_doctor_passes_only_once_clients_are_protected[lan-",
     ),
     "Core": (
         "tests/core/test_no_io.py",
-        "tests/core/model/test_wiring.py",
         "tests/daemon/test_callbacks.py",
         "tests/sim/test_determinism.py::test_same_seed_gives_the_same_trace_twice_and_another_seed_another",
     ),

@@ -15,6 +15,7 @@ from gossipsa.core.clients.clients import Clients
 from gossipsa.core.clients.scheduler import Entry, Scheduler, Step
 from gossipsa.core.drain import Drain
 from gossipsa.core.first_contact import FirstContact, is_unsealed
+from gossipsa.core.inspection.driver_facts import DriverFacts
 from gossipsa.core.inspection.inspection import Inspection
 from gossipsa.core.membership_changes import MembershipChanges
 from gossipsa.core.mesh.contacts import Contacts
@@ -38,7 +39,6 @@ from gossipsa.core.model.inputs import (
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.questions import Question
 from gossipsa.core.model.settings import GatewaySettings
-from gossipsa.core.model.wiring import require_wired
 from gossipsa.core.replica_set import ReplicaSet
 from gossipsa.core.replication.placement import Placement
 from gossipsa.core.steady_time import SteadyTime
@@ -69,6 +69,7 @@ class Gateway:
         remembered: members' endpoints, as the previous instance saved them with `RememberMembers`.
         called_owners: the owners whose clients the previous instance redirected, as it saved them with
             `RememberCalledOwners`.
+        driver_facts: what the status must show beyond the inputs.
         optional_effects: the members of `effects.OPTIONAL_EFFECTS` that the driver handles.
         is_hybrid: add ML-KEM to mesh handshakes. Every driver with real keys should set it. The bytes of mesh
             packets are then not reproducible, because encapsulation draws from OpenSSL's generator.
@@ -90,6 +91,7 @@ class Gateway:
         entropy: Callable[[int], bytes],
         remembered: tuple[Endpoint, ...] = (),
         called_owners: tuple[GatewayInstance, ...] = (),
+        driver_facts: DriverFacts | None = None,
         optional_effects: frozenset[type[Effect]] = frozenset(),
         is_hybrid: bool = False,
     ) -> None:
@@ -195,6 +197,7 @@ class Gateway:
             store=store,
             clients=self._clients,
             tracker=self._tracker,
+            driver=driver_facts or DriverFacts(),
         )
         self._housekeeping = self._schedule_housekeeping()
         self._placement_due_ns: int | None = None
@@ -214,7 +217,6 @@ class Gateway:
         """True if the current input involved only SWIM probes, so that the end-of-run work can be skipped."""
         self._is_about_clients = True
         """True if this run may concern clients. Most runs concern only the mesh, and change nothing in it."""
-        require_wired(self, package="gossipsa.core")
 
     def _schedule_housekeeping(self) -> Scheduler:
         """Return the table of the parts that deal with neither SWIM nor clients.

@@ -19,9 +19,8 @@ _PARTS = ("core", "ikev2", "ipsec")
 _NOT_COMPILED = {
     "gossipsa/ipsec/replay_window.py",
     "gossipsa/ipsec/crypto.py",
-    "gossipsa/core/model/wiring.py",
 }
-"""mypyc fails on objects made without their constructor, modules loaded by name, and a generic dataclass."""
+"""mypyc fails on objects made without their constructor, and on modules loaded by name."""
 _SEEDS = range(1, 17)
 _BUILD = """
 import os, sys

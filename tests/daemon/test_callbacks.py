@@ -1,25 +1,20 @@
-"""The daemon passes every callback for which a component has a default that does nothing.
-
-`require_wired` checks this at startup. The source is searched too, for defaults that it cannot recognise.
-"""
+"""The daemon passes every callback for which a component has a default that does nothing."""
 
 import ast
-import inspect
 import os
 from pathlib import Path
 
-import pytest
 import trio
 
 import gossipsa
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
-from gossipsa.daemon import service
-from tests.daemon.test_three_gateways import _power_up
+from gossipsa.core.model.ike_daemon import Unreported
+from gossipsa.daemon.clients.unreported import UnreportedClients
+from gossipsa.daemon.features.stops.stop_drain import StopDrain
+from tests.daemon.test_three_gateways import _power_up, until
 
 
 def _does_nothing(default):
-    if isinstance(default, ast.Call) and getattr(default.func, "id", "") == "Unwired":
-        return True
     return isinstance(default, ast.Lambda) or getattr(default, "id", "") in (
         "tuple",
         "list",
@@ -51,23 +46,22 @@ def test_every_optional_callback_is_passed():
                     optional.update(f"{node.name}.{each}" for each in _optional_callbacks(node))
                 elif isinstance(node, ast.Call) and isinstance(node.func, ast.Name):
                     passed.update(f"{node.func.id}.{each.arg}" for each in node.keywords)
+    assert "AddressWatch.flows_written" in optional
     assert not optional - passed
 
 
-@pytest.mark.parametrize(
-    ("forgotten", "named"),
-    [
-        ("self.gateway.inspection.unreported = ", "Inspection.unreported"),
-        ("inspection.list_ikev1_with", "Inspection.ikev1"),
-    ],
-)
-async def test_daemon_with_a_forgotten_connection_does_not_start(forgotten, named, tmp_path, monkeypatch):
-    names = dict(vars(service))
-    exec(inspect.getsource(service).replace(forgotten, ""), names)
-    monkeypatch.setattr(service, "Service", names["Service"])
+async def test_status_shows_what_only_the_daemon_knows(tmp_path, monkeypatch):
+    monkeypatch.setattr(UnreportedClients, "__call__", lambda _: Unreported(7, 12.0))
+    monkeypatch.setattr(StopDrain, "obstacle", lambda _: "switched off")
     (files,) = write_mesh(tmp_path, count=1, addresses=LoopbackAddresses(os.urandom), draw=os.urandom)
     async with trio.open_nursery() as nursery:
         host, _ = await nursery.start(_power_up, files, nursery)
-        with pytest.raises(TypeError, match=named):
-            await host.start()
+        await host.start()
+
+        async def has_obstacle():
+            return (await host.ask({"op": "rehearse"}))["stop"].get("obstacle") == "switched off"
+
+        await until(has_obstacle)
+        assert (await host.copies())["0"] == 7
+        await host.stop()
         nursery.cancel_scope.cancel()

@@ -8,17 +8,18 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from gossipsa.core.addresses.places import AddressPlaces
+from gossipsa.core.failover.protection.eligibility import Eligibility
 from gossipsa.core.failover.protection.protection import OwnerChecks
 from gossipsa.core.inspection.stop_plan import StopPlan
 from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.members import is_running
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
-from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress, IpNetwork
+from gossipsa.identifiers import GatewayInstance, GatewayName, IpNetwork
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.status import CopyStatus, DrillResult, Rehearsal
 
@@ -35,11 +36,7 @@ _NO_LANE = IneligibleReason.NO_LANE.because(
 
 
 class FailoverPlan:
-    """Applies the takeover order to the current copies, for `rehearse`, `explain` and the status.
-
-    Args:
-        can_hold: False if a gateway could not take a service address.
-    """
+    """Applies the takeover order to the current copies, for `rehearse`, `explain` and the status."""
 
     def __init__(
         self,
@@ -48,13 +45,13 @@ class FailoverPlan:
         mesh: MeshView,
         replicator: Replicator,
         store: RecordStore,
-        protection: OwnerChecks | None = None,
-        is_checked: Callable[[ClientId], bool] = Unwired("FailoverPlan.is_checked", True),
-        can_hold: Callable[[GatewayName, IpAddress], bool] = Unwired("FailoverPlan.can_hold", True),
+        protection: OwnerChecks,
+        eligibility: Eligibility,
+        places: AddressPlaces,
     ) -> None:
-        self._can_hold = can_hold
+        self._places = places
         self._protection = protection
-        self._is_checked = is_checked
+        self._eligibility = eligibility
         self._own = own
         self._mesh = mesh
         self._replicator = replicator
@@ -76,11 +73,15 @@ class FailoverPlan:
         """Return why an own client would not fail over now, as `keyword: detail`; empty if it would."""
         if owned.obstacle() is not None:
             return next(owned.refusals[each] for each in owned.record.replicas if each in owned.copies)
-        if self._protection is not None and (reason := self._protection.obstacle(owned)):
+        if reason := self._protection.obstacle(owned):
             return reason
         address, able = owned.record.state.ike_sa.local.address, self._able(owned)
         # A standby that could hold the client's service address leaves the client to its holder.
-        if self._protection is not None and able and all(self._can_hold(it.gateway, address) for it in able):
+        if (
+            self._protection is not None
+            and able
+            and all(self._places.can_hold(it.gateway, address) for it in able)
+        ):
             if unable := self._protection.unable_next_holder(owned):
                 refusals = (why for holder, why in owned.refusals.items() if holder.gateway == unable)
                 return next(refusals, _NOT_CHECKED)
@@ -146,15 +147,17 @@ class FailoverPlan:
                     left[reason] += 1
                 else:
                     carried[able[0].gateway] += 1
-                    is_unproven = bool(self._protection and self._protection.is_redirect_unproven(owned))
+                    is_unproven = self._protection.is_redirect_unproven(owned)
                     unproven += is_unproven
                 address = owned.record.state.ike_sa.local.address
                 outside = (each.gateway for each in able if self._mesh.separation(each.gateway))
-                lost_with_site += bool(reason) or not any(self._can_hold(each, address) for each in outside)
+                lost_with_site += bool(reason) or not any(
+                    self._places.can_hold(each, address) for each in outside
+                )
                 if stop is not None:
                     stop.add(address, able, reason=reason, is_unproven=is_unproven)
             yield None
-        obstacle = self._protection.ike_daemon_obstacle if self._protection is not None else ""
+        obstacle = self._protection.ike_daemon_obstacle
         yield replace(
             _rehearsal(gateway, carried, left, by=self._own, obstacle=obstacle),
             unproven=unproven,
@@ -169,8 +172,8 @@ class FailoverPlan:
             kept = self._store.peek(client)
             if kept is not None and kept.owner == gateway:
                 standby = self._first_of(kept)
-                reason = kept.obstacle or ("" if self._is_checked(client) else _NOT_CHECKED)
-                if not reason and self._protection is not None:
+                reason = kept.obstacle or ("" if self._eligibility.is_checked(client) else _NOT_CHECKED)
+                if not reason:
                     reason = self._protection.obstacle_of_copy(kept.unpack())
                 if not reason and standby == self._own and self._store.lacks_numbers(client):
                     reason = "" if kept.unpack().is_rekeyed_on_waking else _NO_LANE
@@ -187,10 +190,10 @@ class FailoverPlan:
     def _lacks_next_holder(self, kept: PackedRecord) -> bool:
         """True if all replicas would wait for a service address, and all are drained."""
         mesh, address = self._mesh, kept.address
-        if not (self._protection and mesh.is_draining(self._own) and self._protection.binds_clients(address)):
+        if not (mesh.is_draining(self._own) and self._protection.binds_clients(address)):
             return False
         others = (it.gateway for it in kept.replicas if it.gateway != self._own and is_running(mesh, it))
-        return all(self._can_hold(it, address) and mesh.is_draining(it) for it in others)
+        return all(self._places.can_hold(it, address) and mesh.is_draining(it) for it in others)
 
     def _first_of(self, kept: PackedRecord) -> GatewayName | None:
         """Return the first live replica. Only this gateway's own refusal is known here and considered."""

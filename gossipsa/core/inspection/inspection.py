@@ -12,6 +12,7 @@ from gossipsa.core.clients.clients import Clients
 from gossipsa.core.drain import Drain, DrainReason
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.inspection.client_search import ClientSearch, names_of, numbers_of, traces_of
+from gossipsa.core.inspection.driver_facts import DriverFacts
 from gossipsa.core.inspection.failover_plan import FailoverPlan
 from gossipsa.core.inspection.history import History
 from gossipsa.core.inspection.outages import TakeoverHistory, find_unserved
@@ -21,11 +22,9 @@ from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.model.address_messages import HoldReason
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.ike_daemon import Unreported
-from gossipsa.core.model.ikev1 import Ikev1Peer
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.members import is_running
 from gossipsa.core.model.record import ClientRecord, Version
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
@@ -95,15 +94,10 @@ class Inspection:
         replicator: Replicator,
         store: RecordStore,
         clients: Clients,
-        tracker: Tracker | None = None,
+        tracker: Tracker,
+        driver: DriverFacts,
     ) -> None:
-        self._ikev1: Callable[[], Sequence[Ikev1Peer]] = Unwired("Inspection.ikev1", (), by_driver=True)
-        self.stop_obstacle: Callable[[], str] = Unwired("Inspection.stop_obstacle", "", by_driver=True)
-        """Set by the driver. Returns why a stop would not drain this gateway; empty if it would."""
-        self.unreported: Callable[[], Unreported] = Unwired(
-            "Inspection.unreported", Unreported(), by_driver=True
-        )
-        """Set by a driver whose inputs can lag behind the IKE daemon."""
+        self.driver = driver
         self._me = me
         self._keyring = keyring
         self._swim = swim
@@ -126,8 +120,8 @@ class Inspection:
             replicator=replicator,
             store=store,
             protection=clients.protection,
-            is_checked=clients.fitness.is_checked,
-            can_hold=clients.service_addresses.places.can_hold,
+            eligibility=clients.fitness,
+            places=clients.service_addresses.places,
         )
 
     @property
@@ -196,10 +190,6 @@ class Inspection:
     def is_drained(self, name: GatewayName) -> bool:
         """Return True if another gateway was draining or drained when it was last heard."""
         return self._mesh.is_draining(name)
-
-    def list_ikev1_with(self, peers: Callable[[], Sequence[Ikev1Peer]]) -> None:
-        """Set the source of the IKE daemon's IKEv1 peers, which are reported as unprotected clients."""
-        self._ikev1 = peers
 
     def owned_record(self, client: ClientId) -> ClientRecord | None:
         """Return the record of a client that this gateway owns. It contains key material."""
@@ -286,7 +276,9 @@ class Inspection:
         """Return the connections of this gateway's clients that have no virtual IP."""
         sas = (record.state.ike_sa for record in self.owned_records())
         names = {sa.connection for sa in sas if not sa.virtual_addresses}
-        return sorted(names.union(peer.connection for peer in self._ikev1() if not peer.virtual_addresses))
+        return sorted(
+            names.union(peer.connection for peer in self.driver.ikev1_peers() if not peer.virtual_addresses)
+        )
 
     def held_copies(self) -> dict[ClientId, PackedRecord]:
         """Return the copies of the clients whose takeover has failed at least once."""
@@ -369,8 +361,8 @@ class Inspection:
         if not (unseen or self.has_settled):
             unseen = "gossipsa is still looking for this gateway's clients"
         addresses = self._clients.service_addresses.statuses(now_ns=self._replicator.lack.now_ns)
-        stop = StopPlan(self.move_targets(), addresses, obstacle=unseen or self.stop_obstacle())
-        stop.lost[IneligibleReason.IKEV1.value] = len(self._ikev1())
+        stop = StopPlan(self.move_targets(), addresses, obstacle=unseen or self.driver.stop_obstacle())
+        stop.lost[IneligibleReason.IKEV1.value] = len(self.driver.ikev1_peers())
         # Other gateways have the sleepers' records too, but one of them must get the address.
         asleep = 0 if self.move_targets() else self.count_asleep().total()
         stop.at_risk[ARRIVING] = self.count_arriving() + asleep
@@ -379,10 +371,10 @@ class Inspection:
                 yield None
                 continue
             # Clients also connect while the others are being examined.
-            new = self.unreported().clients + max(0, len(self._replicator) - each.clients)
+            new = self.driver.unreported().clients + max(0, len(self._replicator) - each.clients)
             stop.at_risk[NO_COPY] += new
             whole = _with_left(
-                _with_left(each, NO_COPY, new), IneligibleReason.IKEV1.value, len(self._ikev1())
+                _with_left(each, NO_COPY, new), IneligibleReason.IKEV1.value, len(self.driver.ikev1_peers())
             )
             yield replace(whole, stop=stop.cost(sees_all=not unseen))
 
@@ -435,7 +427,7 @@ class Inspection:
     @property
     def is_faulty(self) -> bool:
         """True if a tracked check has failed, or the IKE daemon is down."""
-        checks = self._tracker.statuses() if self._tracker else ()
+        checks = self._tracker.statuses()
         return self._drain_state.is_faulty or any(each.has_failed for each in checks)
 
     def explain(self, text: str, *, now_ns: int) -> Iterator[ClientExplanation | None]:
@@ -453,7 +445,7 @@ class Inspection:
                 and search.means(names_of(ike_sa), numbers=numbers_of(client, ike_sa))
             )
             yield self._explain(client, names_of(ike_sa), now_ns) if ike_sa and is_it else None
-        for peer in self._ikev1():
+        for peer in self.driver.ikev1_peers():
             if search.means(peer.names, numbers=(peer.client.hex(),)):
                 yield ClientExplanation(own=self.name, names=peer.names, status=peer.status(owner=self.name))
             else:
@@ -510,14 +502,16 @@ class Inspection:
             address=str(self._swim.endpoint),
             tracked=self.tracked(),
         )
-        return _with_unreported(status, self.unreported())
+        return _with_unreported(status, self.driver.unreported())
 
     def tracked(self) -> tuple[TrackStatus, ...]:
         """Return the states of the checks of `[track]`."""
-        return self._tracker.statuses() if self._tracker else ()
+        return self._tracker.statuses()
 
     def _addresses(self, now_ns: int) -> tuple[AddressStatus, ...]:
-        ikev1 = Counter(str(self._clients.service_addresses.members(peer.local)[0]) for peer in self._ikev1())
+        ikev1 = Counter(
+            str(self._clients.service_addresses.members(peer.local)[0]) for peer in self.driver.ikev1_peers()
+        )
         return tuple(
             each if each.clients is None else replace(each, clients=each.clients + ikev1[each.address])
             for each in self._clients.service_addresses.statuses(now_ns=now_ns)
@@ -530,7 +524,7 @@ class Inspection:
         )
         if self._rehearsal is not None:
             counts |= Counter({word: self._rehearsal.left.get(word, 0) for word in _FOUND_BY_OWNER})
-        if ikev1 := len(self._ikev1()):
+        if ikev1 := len(self.driver.ikev1_peers()):
             counts[IneligibleReason.IKEV1.value] = ikev1
         return dict(sorted(counts.items()))
 
@@ -540,7 +534,7 @@ class Inspection:
 
     def each_client_status(self) -> Iterator[ClientStatus]:
         """Yield `client_statuses` lazily. The core may run meanwhile; clients that vanish are skipped."""
-        yield from (peer.status(owner=self.name) for peer in self._ikev1())
+        yield from (peer.status(owner=self.name) for peer in self.driver.ikev1_peers())
         own = self._replicator.clients()
         for client in (*own, *self._store.clients()):
             status = self._client_status(client)
@@ -625,7 +619,7 @@ class Inspection:
         states = self._clients.count_takeovers() - Counter(self._clients.sleepers().values())
         roles = Counter({state.value: count for state, count in states.items()})
         roles[_REPLICA_ROLE] += len(self._store) - roles.total()
-        roles[_OWNER_ROLE] += len(self._replicator) + len(self._ikev1())
+        roles[_OWNER_ROLE] += len(self._replicator) + len(self.driver.ikev1_peers())
         return +roles
 
     def members(self, now_ns: int) -> tuple[MemberStatus, ...]:

@@ -84,6 +84,9 @@ class RunningFeatures:
         for task in reversed(self._tasks):
             await task.finish()
 
+    def stop_obstacle(self) -> str:
+        return next(filter(None, (task.stop_obstacle() for task in self._tasks)), "")
+
     def reloaded(self) -> None:
         for task in self._tasks:
             task.reloaded()

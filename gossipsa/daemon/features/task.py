@@ -133,6 +133,10 @@ class Task:
     async def finish(self) -> None:
         """Save what the next instance needs. The nursery is cancelled afterwards."""
 
+    def stop_obstacle(self) -> str:
+        """Return why a stop would not drain this gateway, if the task knows a reason."""
+        return ""
+
     def reloaded(self) -> None:
         """The operator has asked for a reload."""
 

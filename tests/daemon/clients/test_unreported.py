@@ -40,7 +40,7 @@ async def test_clients_are_counted_at_each_stage_of_a_backlog(nursery, autojump_
 def test_status_and_the_stop_verdict_include_them():
     rig = Rig()
     inspection = rig.core.inspection
-    inspection.unreported = lambda: Unreported(7, 12.0)
+    inspection.driver.unreported = lambda: Unreported(7, 12.0)
     status = inspection.status(counts={}, with_clients=False, now_ns=rig.now_ns)
     assert (status.owned, status.copies["0"], status.copies_since_s["0"]) == (7, 7, 12.0)
     *_, rehearsal = inspection.rehearse(inspection.name)

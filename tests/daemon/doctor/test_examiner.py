@@ -25,7 +25,10 @@ async def host(monkeypatch, nursery):
     # The virtual clock would run ahead of a thread.
     monkeypatch.setattr(trio.to_thread, "run_sync", examine_without_thread)
     host.examiner = examiner.Examiner(
-        lambda: SimpleNamespace(xfrm=object()), report=lambda _: None, is_busy=lambda: host.is_busy
+        lambda: SimpleNamespace(xfrm=object()),
+        report=lambda _: None,
+        is_busy=lambda: host.is_busy,
+        examined=lambda: None,
     )
     nursery.start_soon(host.examiner.run)
     return host

@@ -221,7 +221,7 @@ class StopDrain:
 
     async def _has_copies(self, status: GatewayStatus) -> bool:
         """False while a standby that has just started lacks copies, lanes, charon or its connections."""
-        if self._inspection.unreported().clients:
+        if self._inspection.driver.unreported().clients:
             # A burst of connections has not reached the core yet.
             return False
         if status.owned and status.copies.get("0") == status.owned:

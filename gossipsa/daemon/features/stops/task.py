@@ -29,7 +29,7 @@ class StopsTask(Task):
             silence_departed=partial(_silence_departed, daemon),
             report=daemon.report,
         )
-        daemon.inspection.stop_obstacle = lambda: self._drain.obstacle() or missing_hook(daemon.findings())
+        self._findings = daemon.findings
         self.topics[MESSAGES] = self._drain.notices.hear
         self.requests["drain-for-stop"] = self._request
 
@@ -38,6 +38,9 @@ class StopsTask(Task):
 
     def follow(self, event: IkeDaemonEvent) -> None:
         self._drain.follow(event)
+
+    def stop_obstacle(self) -> str:
+        return self._drain.obstacle() or missing_hook(self._findings())
 
     async def _request(self, request: Request) -> StopProgress:
         return self._drain.request(request.restarting)

@@ -52,7 +52,9 @@ async def _print_policies(steps):
     await trio.run_process(["sh", "-ec", f"ip link set lo up; ip address add {OWN} dev lo"])
     configuration = SimpleNamespace(xfrm=XfrmSettings())
     async with open_xfrm_kernel(configuration.xfrm) as kernel, trio.open_nursery() as nursery:
-        participant = participants.Participant(kernel, lambda: configuration, report=print)
+        participant = participants.Participant(
+            kernel, lambda: configuration, report=print, open_relay=lambda _: None, is_busy=lambda: False
+        )
         nursery.start_soon(participant.run)
         await steps(participant)
         await trio.run_process(["ip", "xfrm", "policy"])

@@ -6,7 +6,7 @@ import pytest
 import trio
 from msgspec.structs import replace
 
-from gossipsa.core.model.ike_daemon import Unreported
+from gossipsa.core.inspection.driver_facts import DriverFacts
 from gossipsa.core.model.inputs import IkeDaemonStarted
 from gossipsa.daemon.features.stops.drain_progress import STOP_LIMIT_MAX_S
 from gossipsa.daemon.features.stops.stop_drain import StopDrain
@@ -33,7 +33,7 @@ async def stop(nursery, unconfirmed, *, limit_s=STOP_LIMIT_MAX_S):
         name="a",
         move_targets=lambda: {"b"},
         live_peers=list,
-        unreported=Unreported,
+        driver=DriverFacts(),
         watch_final_release=lambda: lambda: True,
     )
     found.drain = drain = StopDrain(
