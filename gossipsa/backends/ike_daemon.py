@@ -177,6 +177,11 @@ class IkeDaemon(Protocol):
         """Take a dump of the kernel's SAs, which shows outdated records and the clients that are awake."""
         return
 
+    @property
+    def counters(self) -> dict[str, int]:
+        """Counts of errors and ignored messages, by name."""
+        return {}
+
     def state_of(self, client: ClientId) -> ClientState | None:
         """Return what the daemon has last reported of a client. The core's record may be older."""
         return None

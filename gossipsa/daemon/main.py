@@ -15,6 +15,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from importlib import import_module
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import msgspec
 import trio
@@ -45,6 +46,10 @@ from gossipsa.daemon.service import Service, open_service
 from gossipsa.errors import AddressAbsentError, ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.wire.keyring import Keyring
+
+if TYPE_CHECKING:
+    from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
+    from gossipsa.backends.memory.kernel import MemoryKernel
 
 logger = logging.getLogger(__name__)
 
@@ -220,7 +225,7 @@ async def _preload_kernel() -> None:
 
 
 @asynccontextmanager
-async def open_kernel(configuration: Configuration) -> AsyncIterator[Kernel]:
+async def open_kernel(configuration: Configuration) -> AsyncIterator[XfrmKernel | MemoryKernel]:
     """Open the configured kernel backend. Raises KernelError."""
     # Imported late: each backend loads much that the other does not need.
     if configuration.xfrm is None:
@@ -280,14 +285,8 @@ def open_ike_daemon(
         ) from None
 
 
-def _counts_of(kernel: Kernel, ike: IkeDaemon) -> dict[str, int]:
+def _counts_of(kernel: XfrmKernel | MemoryKernel, ike: IkeDaemon) -> dict[str, int]:
     """The counters of the kernel and IKE daemon backends, by metric name."""
-    kept: list[tuple[str, object]] = [("kernel", getattr(kernel, "counters", None))]
-    kept.append(("ike", getattr(ike, "counters", None)))
-    counts: dict[str, int] = {}
-    for prefix, counters in kept:
-        if isinstance(counters, msgspec.Struct):
-            counters = msgspec.structs.asdict(counters)  # noqa: PLW2901
-        if isinstance(counters, dict):
-            counts.update((f"{prefix}_{name}", n) for name, n in counters.items() if isinstance(n, int))
-    return counts
+    of_kernel = msgspec.structs.asdict(kernel.counters).items()
+    counts = {f"kernel_{name}": number for name, number in of_kernel if isinstance(number, int)}
+    return counts | {f"ike_{name}": number for name, number in ike.counters.items()}

@@ -8,7 +8,6 @@ import shlex
 import socket
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
@@ -17,7 +16,6 @@ from gossipsa.backends.strongswan.files.configuration_file import find_file
 from gossipsa.cli.command_parser import describe
 from gossipsa.cli.common.advice import advise
 from gossipsa.cli.common.asking import CONFIG_FILE, add_config
-from gossipsa.cli.setup.plan.charon_plan import own_file
 from gossipsa.cli.setup.plan.options import SetupOptions
 from gossipsa.cli.setup.plan.plan import FilePlan, Plan, can_write, read_if_present
 from gossipsa.cli.setup.plan.plan_view import (
@@ -37,8 +35,6 @@ from gossipsa.config_files.input_files import path_exists
 from gossipsa.config_files.seeds import MESH_PORT
 from gossipsa.config_files.spellings import host_address, network_or_address
 from gossipsa.daemon.config import Configuration, load_configuration
-from gossipsa.daemon.doctor.charon_facts import CharonFacts
-from gossipsa.daemon.doctor.interfaces import InterfaceAddress
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.key_files import read_gateway_keys, read_identity, read_text, take_text, write_gateway_key
@@ -51,21 +47,9 @@ from gossipsa.wire.text_form import TextKind, to_text
 Parsed = TypeVar("Parsed")
 
 STRONGSWAN_CONF = find_file()
-CHARON_FILE = own_file(STRONGSWAN_CONF)
 _NAME_MAX = 64
 _REQUEST_FILE = "init-request"
 """The last request, stored beside the private key. A repeated run takes the name, site and zone from it."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class HostFound:
-    """A summary of a host, kept for programs that import it. `Survey` replaces it."""
-
-    addresses: tuple[InterfaceAddress, ...]
-    charon: CharonFacts | None
-    why_no_charon: str
-    settings: dict[str, str]
-    """The settings of strongswan.conf."""
 
 
 class Labels(NamedTuple):
