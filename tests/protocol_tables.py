@@ -35,7 +35,7 @@ from the message structs by `python -m tests.protocol_tables`; edit their docstr
 - A value after `=` is the default, which applies if the array ends before that field.
 - Messages with a number of 80 or more are [optional](protocol.md#18-optional-messages): a receiver may ignore
   them. The specification says when to send and how to handle all others.
-- A field named `boot` is an instance ID. The [architecture](architecture.md#terms) explains the other terms.
+- A field named `boot` is an instance ID. The [page of terms](terms.md) explains the other terms.
 - `MeshIdentity` is the mesh identity of a gateway, and `Identity` an IKE identity.
 """
 

@@ -28,7 +28,7 @@ _SECTIONS = {
         {"api": _EVERYTHING},
     ),
     "Embedding the core": (
-        "For programs that [drive the core](../internals/architecture.md#embedding-the-core) themselves.",
+        "For programs that [drive the core](../internals/embedding.md) themselves.",
         {
             "core.gateway": ("Gateway",),
             "core.model.inputs": _EVERYTHING,

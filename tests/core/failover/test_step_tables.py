@@ -34,6 +34,12 @@ def test_every_path_that_the_pages_name_exists() -> None:
     assert [name for name in named if not (ROOT / name).exists()] == []
 
 
+def test_every_module_that_the_architecture_names_exists() -> None:
+    named = re.findall(r"`((?:\w+/)+\w+\.py)`", PAGE.with_name("architecture.md").read_text())
+    assert named
+    assert [name for name in named if not (ROOT / "gossipsa" / name).exists()] == []
+
+
 def test_every_rule_that_the_code_cites_is_on_the_page() -> None:
     rules = set(re.findall(r"^\| ([JR]\d+) \|", PAGE.read_text(), flags=re.MULTILINE))
     sources = [*product_files(), ROOT / "formal" / "takeover.pml"]
