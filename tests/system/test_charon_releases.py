@@ -14,6 +14,7 @@ _REPOSITORY = Path(__file__).resolve().parents[2]
 _TESTS = (
     "tests/backends/strongswan/test_real_charon.py",
     "tests/backends/strongswan/pools/test_address_pools.py",
+    "tests/backends/strongswan/importing/test_logins.py",
 )
 _TIMEOUT_S = 300
 

@@ -44,6 +44,7 @@ _LIST_ELEM, _ELEM_KEY, _ELEM_TIMEOUT, _DATA_VALUE = 1, 1, 4, 1
 _VERDICT_REGISTER, _REGISTER = 0, 1
 _NF_DROP, _NF_ACCEPT = 0, 1
 _CMP_EQ, _CMP_NEQ = 0, 1
+_NETWORK_TO_HOST = 0
 _DYNSET_UPDATE, _DYNSET_DELETE = 1, 2
 _NLM_F_APPEND = 0x800
 _TIMEOUT_S = 5.0
@@ -101,9 +102,13 @@ class Table(NamedTuple):
         return (
             self._message("NEW", "chain", table=self.name, name=name, hook=place, type="filter")
             + self._message("DEL", "rule", table=self.name, chain=name)
-            + b"".join(
-                self._message("NEW", "rule", table=self.name, chain=name, expressions=each) for each in rules
-            )
+            + self.rules(name, rules)
+        )
+
+    def rules(self, chain: str, rules: Iterable[Rule]) -> bytes:
+        """Append rules to a chain."""
+        return b"".join(
+            self._message("NEW", "rule", table=self.name, chain=chain, expressions=each) for each in rules
         )
 
     def add(self, name: str, elements: Iterable[bytes]) -> bytes:
@@ -261,6 +266,16 @@ def mask(bits: int) -> Attributes:
     return _expression(
         "bitwise", sreg=_REGISTER, dreg=_REGISTER, len=1, mask=_data(bytes((bits,))), xor=_data(b"\0")
     )
+
+
+def to_host_order() -> Attributes:
+    """Convert the four loaded bytes."""
+    return _expression("byteorder", sreg=_REGISTER, dreg=_REGISTER, op=_NETWORK_TO_HOST, len=4, size=4)
+
+
+def jhash(modulus: int, *, first: int) -> Attributes:
+    """Hash the four loaded bytes to one of `modulus` numbers from `first` on, in host byte order."""
+    return _expression("hash", sreg=_REGISTER, dreg=_REGISTER, len=4, modulus=modulus, seed=0, offset=first)
 
 
 def equals(value: bytes) -> Attributes:

@@ -11,7 +11,6 @@ import socket
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from contextlib import suppress
-from functools import partial
 
 import trio
 from msgspec.structs import replace
@@ -172,6 +171,7 @@ class Charon:
                 await self._follower.run(task_status=task_status)
         finally:
             self._socket.close()
+            self._follower.login_filter.close()
 
     async def await_configured(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
         """Wait up to `connections_wait_ns` after connecting to charon for the clients' connections."""
@@ -240,7 +240,8 @@ class Charon:
     async def lifetimes(self) -> RekeyTimesListed:
         """Return the timers of the loaded connections, completed from charon's files."""
         await self._configured.read()
-        return listed_lifetimes(self.connections(), self._configured.lifetimes)
+        listed = listed_lifetimes(self.connections(), self._configured.lifetimes)
+        return replace(listed, encapsulating=self._configured.encapsulating)
 
     async def deleting_children(self, clients: Sequence[ClientId]) -> set[ClientId]:
         """Return the clients of which charon is deleting a CHILD_SA. Raises IkeDaemonError."""
@@ -755,7 +756,7 @@ class Charon:
                     for client in self._passive
                     if client not in chosen and (state := self._table.state(client)) is not None
                 ],
-                connecting=partial(self._follower.connecting, session),
+                logins=session.logins,
                 listing=session.listing,
                 has_named_segments=session.has_named_segments,
             )

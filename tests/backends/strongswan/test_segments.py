@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gossipsa.backends.strongswan.importing.activation import quietest_segment
+from gossipsa.backends.strongswan.importing.logins import Load
 from gossipsa.backends.strongswan.segments import SEGMENTS_MAX, borrowed_address, segment_of
 
 counts = st.integers(1, SEGMENTS_MAX)
@@ -44,5 +45,10 @@ def test_the_segment_with_the_fewest_clients_is_chosen() -> None:
 
 def test_a_segment_where_nobody_connects_comes_before_one_with_few_clients() -> None:
     addresses = [borrowed_address(segment, segment_count=4) for segment in range(1, 5)]
-    assert quietest_segment(addresses[:2], segment_count=4, connecting=addresses[2:]) == 2
-    assert quietest_segment(addresses[:3], segment_count=4, connecting=addresses) == 4
+    assert (
+        quietest_segment(addresses[:2], segment_count=4, logins={3: Load(clients=1), 4: Load(attempts=1)})
+        == 2
+    )
+    everywhere = dict.fromkeys(range(1, 5), Load(clients=1))
+    assert quietest_segment(addresses[:3], segment_count=4, logins=everywhere) == 4
+    assert quietest_segment(addresses[:3], segment_count=4, logins=everywhere | {1: Load(attempts=9)}) == 1

@@ -190,9 +190,13 @@ class ClientTable:
             if client.id not in without:
                 yield client.sas[client.current].remote.address
 
-    def half_open_addresses(self) -> tuple[IpAddress, ...]:
-        """Return the remote addresses of the half-open IKE_SAs that charon has announced."""
-        return tuple(half_open.sa.remote.address for half_open in self._half_open.values())
+    def logins(self) -> dict[IkeSpis, IpAddress]:
+        """Return the remote addresses of the half-open IKE_SAs that charon has announced, except rekeys."""
+        return {spis: it.sa.remote.address for spis, it in self._half_open.items() if not it.is_rekeyed}
+
+    def forget_half_open(self) -> None:
+        """Drop the half-open IKE_SAs of a charon that has died."""
+        self._half_open.clear()
 
     def virtual_addresses(self) -> Iterator[IpAddress]:
         """Yield the virtual IPs of all clients."""

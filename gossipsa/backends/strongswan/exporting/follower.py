@@ -53,11 +53,12 @@ from gossipsa.backends.strongswan.ha.sa_translation import spis_of, uncarried_ch
 from gossipsa.backends.strongswan.importing.activation import borrowed_addresses
 from gossipsa.backends.strongswan.importing.import_plan import resuming_messages, with_barrier
 from gossipsa.backends.strongswan.importing.listing import CharonListing
+from gossipsa.backends.strongswan.importing.login_filter import LoginFilter
+from gossipsa.backends.strongswan.importing.logins import Logins
 from gossipsa.backends.strongswan.importing.stand_ins import CONNECTION_IF_ID
 from gossipsa.backends.strongswan.importing.suitability import plugin_obstacle
 from gossipsa.backends.strongswan.segments import SEGMENTS_MAX
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.backends.strongswan.vici.attempts import attempts
 from gossipsa.backends.strongswan.vici.charon_process import (
     CharonProcess,
     process_behind,
@@ -68,7 +69,6 @@ from gossipsa.backends.strongswan.vici.pulse import until_silent
 from gossipsa.backends.strongswan.vici.sa_listing import (
     ESTABLISHED,
     PASSIVE,
-    UNNAMED,
     Connections,
     ListedIkeSa,
     endpoint,
@@ -128,6 +128,7 @@ class CharonSession:
     events: ViciConnection
     commands: ViciCommands
     listing: CharonListing
+    logins: Logins
     readable_formats: tuple[WireFormat, ...]
     """The HA formats that charon's release may use."""
     wire_formats: tuple[WireFormat, ...]
@@ -210,6 +211,7 @@ class CharonFollower:
         self.peer = HaPeer(ha_local=settings.ha_local, ha_remote=settings.ha_remote)
         self.sender = HaSender(ha_socket, queue, timeout_ns=settings.command_timeout_ns, peer=self.peer)
         self.changing = trio.Lock()
+        self.login_filter = LoginFilter()
         self.segment_count = settings.segment_count
         self.counters: Counter[CounterName] = Counter()
         self._complaints: Counter[str] = Counter()
@@ -535,21 +537,9 @@ class CharonFollower:
             self.outbox.put(CapabilitiesChanged())
         return connections
 
-    async def connecting(self, session: CharonSession) -> tuple[IpAddress, ...]:
-        """Return the addresses of connecting clients, whose IKE_SAs a flip of their segment would destroy.
-
-        charon announces an IKE_SA over HA once it has keys, with the client's second message. Until then the
-        IKE_SA has no connection, and VICI lists it as unnamed.
-        """
-        listing = session.listing
-        if not session.wire_formats[-1].destroys_half_open or not (count := await listing.half_open_count()):
-            return ()
-        sas = list((await listing.ike_sas(connection=UNNAMED)).values())
-        if len(sas) < count:
-            sas += await attempts(session.commands, session.connections or {})
+    async def _announced_logins(self) -> dict[IkeSpis, IpAddress]:
         await self.catch_up()
-        begun = (sa.remote.address for sa in sas if sa.remote is not None)
-        return (*begun, *self.table.half_open_addresses())
+        return self.table.logins()
 
     async def _follow_charon(self) -> None:
         complaint = ""
@@ -620,6 +610,7 @@ class CharonFollower:
                 self.requests.close(client)
                 self.table.forget(client)
             self.start_reading()
+            self.table.forget_half_open()
             self._owed.clear()
             self.resync.due.clear()
         self._from_dead_charon = ()
@@ -632,6 +623,13 @@ class CharonFollower:
             events=events,
             commands=commands,
             listing=listing,
+            logins=Logins(
+                commands,
+                listing,
+                wire_format=wire_formats[-1],
+                announced=self._announced_logins,
+                login_filter=self.login_filter,
+            ),
             readable_formats=wire_formats,
             wire_formats=wire_formats,
             began_s=trio.current_time(),

@@ -74,13 +74,14 @@ class Resync:
                 imports = filter(None, map(follower.table.state, follower.passive))
                 # A flip would activate the passive IKE_SAs, and may destroy the half-open ones.
                 in_the_way = [*passive, *(state.ike_sa.remote.address for state in imports)]
-                in_the_way += await follower.connecting(session)
                 if follower.session is not session:
                     return
-                if segment not in map(self._segment, in_the_way) and (
-                    has_leased or not self._is_closed(segment, session)
-                ):
-                    await self._repeat(segment, session)
+                is_closed = not has_leased and self._is_closed(segment, session)
+                if is_closed or segment in map(self._segment, in_the_way):
+                    continue
+                async with session.logins.free_of_logins([segment], follower.segment_count) as free:
+                    if free and follower.session is session:
+                        await self._repeat(segment, session)
         follower.counters["resyncs"] += not self.due
 
     def _is_closed(self, segment: int, session: CharonSession) -> bool:

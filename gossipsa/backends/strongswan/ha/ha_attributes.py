@@ -199,6 +199,8 @@ class WireFormat:
     has_private_bits: bool = False
     destroys_half_open: bool = False
     """True if a charon with this format destroys half-open IKE_SAs when their segment is flipped."""
+    crashes_on_half_open: bool = False
+    """True if it crashes instead."""
     numbers: Mapping[Attribute, int] = field(init=False, repr=False, compare=False)
     """The inverse of `attributes`."""
 
@@ -219,7 +221,9 @@ _ATTRIBUTES_BEFORE_6_0_1: Final = dict(
 )
 
 _FORMATS_BEFORE_6_0_1: Final = _with_fix(WireFormat(version=3, attributes=_ATTRIBUTES_BEFORE_6_0_1))
-_FORMATS_6_0_1: Final = _with_fix(WireFormat(version=4, attributes=_ATTRIBUTES, destroys_half_open=True))
+_FORMATS_6_0_1: Final = _with_fix(
+    WireFormat(version=4, attributes=_ATTRIBUTES, destroys_half_open=True, crashes_on_half_open=True)
+)
 _FORMATS: Final = _with_fix(
     WireFormat(version=5, attributes=_ATTRIBUTES, has_private_bits=True, destroys_half_open=True)
 )

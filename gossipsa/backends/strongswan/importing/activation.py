@@ -13,16 +13,13 @@ CHILD_SA rekeyed.
 Other passive IKE_SAs are moved out of the segment during the flip. Their clients may have been redirected,
 and charon gives up an active IKE_SA if a response arrives with the message ID of its own next request.
 
-From strongSwan 6.0.1 on, a flip destroys the segment's half-open IKE_SAs, whose clients then wait minutes for
-a response. 6.0.1 also crashes, because its log message has the arguments in the wrong order. The activator
-therefore waits briefly for a segment in which no client is connecting.
+A flip can destroy the segment's unfinished logins (`logins`), so a segment without any is preferred.
 """
 
 from __future__ import annotations
 
-import logging
 from collections import Counter
-from collections.abc import Awaitable, Callable, Collection, Container, Iterable, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 from itertools import islice
@@ -42,23 +39,19 @@ from gossipsa.backends.strongswan.importing.import_plan import (
     with_barrier,
 )
 from gossipsa.backends.strongswan.importing.listing import CharonListing
+from gossipsa.backends.strongswan.importing.logins import Load, Logins
 from gossipsa.backends.strongswan.segments import borrowed_address, segment_of
 from gossipsa.backends.strongswan.vici.sa_listing import PASSIVE
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ipsec.security_association import IkeSa, IkeSpis
 
-logger = logging.getLogger(__name__)
-
 _FLIPS_MAX = 3
 _BLIND_REPEATS = 2
 _SAMPLE = 512
 """Clients sampled to find a quiet segment."""
-SET_UPS_WAIT_S = 1.0
-"""How long to wait for a segment without half-open IKE_SAs. With 16 segments there is nearly always one."""
-SET_UPS_POLL_S = 0.005
-Connecting = Callable[[], Awaitable[Collection[IpAddress]]]
-"""Returns the addresses of the connecting clients whose IKE_SAs a flip would destroy."""
+_CHOICES_MAX = 3
+"""How often a segment is chosen for one flip, if clients keep beginning to connect in it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -87,7 +80,7 @@ class Activator:
         segment_count: int,
         other_clients: Iterable[IpAddress],
         other_passive: Sequence[IkeSa] = (),
-        connecting: Connecting,
+        logins: Logins,
         listing: CharonListing,
         has_named_segments: bool = False,
     ) -> dict[IkeSpis, IkeDaemonError]:
@@ -98,7 +91,6 @@ class Activator:
             segment_count: charon's number of HA segments.
             other_clients: addresses of charon's other clients, which should not be disturbed.
             other_passive: the IKE_SAs of other clients that must stay passive.
-            connecting: returns the addresses of clients whose IKE_SAs a flip would destroy.
             has_named_segments: True if charon or its configuration has confirmed `segment_count`.
 
         Raises:
@@ -116,7 +108,7 @@ class Activator:
                 sas,
                 clients,
                 other_passive,
-                connecting,
+                logins,
                 unpaused=unpaused,
                 segment_count=segment_count,
                 wire_formats=wire_formats,
@@ -140,52 +132,47 @@ class Activator:
         sas: Sequence[IkeSa],
         clients: Sequence[IpAddress],
         passive: Sequence[IkeSa],
-        connecting: Connecting,
+        logins: Logins,
         *,
         unpaused: Container[IkeSpis],
         segment_count: int,
         wire_formats: Sequence[WireFormat],
     ) -> None:
         """Move the IKE_SAs into the quietest segment, flip it, and restore their addresses."""
-        deadline_s = trio.current_time() + SET_UPS_WAIT_S
-        segment = 0
         paused = [sa for sa in sas if sa.spis not in unpaused and pausing_messages(sa)]
         lent = [sa for sa in sas if sa.spis in unpaused or not pausing_messages(sa)]
-        try:
-            await self._send([each for sa in paused for each in pausing_messages(sa)], wire_formats)
-            while True:
-                # Check again after moving the IKE_SAs, to leave new clients little time before the flip.
-                set_ups = await connecting()
-                busy = _by_segment(set_ups, segment_count)
-                if segment and not busy[segment]:
-                    break
-                segment = quietest_segment(clients, segment_count=segment_count, connecting=set_ups)
-                if not busy[segment]:
+        async with logins.kept_out(segment_count) as keep_out:
+            try:
+                await self._send([each for sa in paused for each in pausing_messages(sa)], wire_formats)
+                loads = await logins.loads(segment_count)
+                for choices_left in reversed(range(_CHOICES_MAX)):
+                    segment = quietest_segment(clients, segment_count=segment_count, logins=loads)
                     await self._move_to_segment(sas, segment, segment_count, wire_formats)
-                elif trio.current_time() < deadline_s:
-                    await trio.sleep(SET_UPS_POLL_S)
-                else:
-                    logger.warning(
-                        "activating an HA segment while new clients are connecting in it: charon drops "
-                        "those connection attempts"
+                    await keep_out([segment])
+                    if await logins.is_free(segment, segment_count):
+                        break
+                    loads = await logins.loads(segment_count)
+                    has_alternative = segment in loads and len(loads) < segment_count
+                    if not (has_alternative and choices_left):
+                        await logins.finish([segment], segment_count)
+                        break
+                in_the_way = [
+                    sa
+                    for sa in passive
+                    if segment_of(sa.remote.address, segment_count=segment_count) == segment
+                ]
+                if in_the_way and segment_count > 1:
+                    lent += in_the_way
+                    await self._move_to_segment(
+                        in_the_way, segment % segment_count + 1, segment_count, wire_formats
                     )
-                    await self._move_to_segment(sas, segment, segment_count, wire_formats)
-                    break
-            in_the_way = [
-                sa for sa in passive if segment_of(sa.remote.address, segment_count=segment_count) == segment
-            ]
-            if in_the_way and segment_count > 1:
-                lent += in_the_way
-                await self._move_to_segment(
-                    in_the_way, segment % segment_count + 1, segment_count, wire_formats
-                )
-            await self._flip(segment, wire_formats)
-        finally:
-            # Never leave an IKE_SA with a temporary address.
-            with trio.CancelScope(shield=True):
-                messages = [remote_address_message(sa, sa.remote) for sa in lent]
-                messages += (each for sa in paused for each in resuming_messages(sa))
-                await self._send(messages, wire_formats)
+                await self._flip(segment, wire_formats)
+            finally:
+                # Never leave an IKE_SA with a temporary address.
+                with trio.CancelScope(shield=True):
+                    messages = [remote_address_message(sa, sa.remote) for sa in lent]
+                    messages += (each for sa in paused for each in resuming_messages(sa))
+                    await self._send(messages, wire_formats)
 
     async def _move_to_segment(
         self, sas: Sequence[IkeSa], segment: int, segment_count: int, wire_formats: Sequence[WireFormat]
@@ -216,13 +203,8 @@ def borrowed_addresses(segment_count: int) -> frozenset[IpAddress]:
 
 
 def quietest_segment(
-    clients: Iterable[IpAddress], *, segment_count: int, connecting: Iterable[IpAddress] = ()
+    clients: Iterable[IpAddress], *, segment_count: int, logins: Mapping[int, Load] | None = None
 ) -> int:
-    """Return the segment with the fewest connecting clients; on a tie, the one with the fewest clients."""
-    loads = _by_segment(clients, segment_count)
-    set_ups = _by_segment(connecting, segment_count)
-    return min(range(segment_count, 0, -1), key=lambda segment: (set_ups[segment], loads[segment]))
-
-
-def _by_segment(addresses: Iterable[IpAddress], segment_count: int) -> Counter[int]:
-    return Counter(segment_of(address, segment_count=segment_count) for address in addresses)
+    """Return the segment with the fewest unfinished logins; on a tie, the one with the fewest clients."""
+    counts = Counter(segment_of(address, segment_count=segment_count) for address in clients)
+    return min(range(segment_count, 0, -1), key=lambda it: ((logins or {}).get(it, Load()), counts[it]))

@@ -22,8 +22,9 @@ from gossipsa.backends.strongswan.vici.vici import ViciCommands, message_of
 from gossipsa.backends.strongswan.vici.vici_codec import subsections, text
 from gossipsa.ipsec.security_association import IkeSpis
 
-# A unique ID that matches no IKE_SA: charon counts up from 1 and never reaches it.
+# A unique ID that matches no SA: charon counts up from 1 and never reaches it.
 _NO_UNIQUE_ID = str(2**32 - 1)
+_CONNECTING = "CONNECTING"
 _LONG_FOR_S = 5.0
 """How long a large count is trusted. Each group of an import would otherwise wait for it without traffic."""
 
@@ -57,6 +58,19 @@ class CharonListing:
         arguments = {} if connection is None else {"ike": connection}
         if unique_id is not None:
             arguments["ike-id"] = unique_id
+        await self._commands.stream("list-sas", "list-sa", arguments, add)
+        return found
+
+    async def half_open(self, *, connection: str | None = None) -> list[ListedIkeSa]:
+        """List the IKE_SAs that are being set up. Omitting CHILD_SAs spares charon its kernel queries."""
+        found: list[ListedIkeSa] = []
+
+        def add(body: bytes) -> None:
+            # Decoding is the slowest part of a long listing.
+            if _CONNECTING.encode() in body:
+                found.extend(sa for sa in ike_sas_in(message_of(body)) if sa.state == _CONNECTING)
+
+        arguments = {"child-id": _NO_UNIQUE_ID} | ({} if connection is None else {"ike": connection})
         await self._commands.stream("list-sas", "list-sa", arguments, add)
         return found
 

@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 import trio
 
-from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.backends.strongswan.errors import CharonUnavailableError
 from gossipsa.backends.strongswan.exporting.follower import CharonFollower, CharonSession
 from gossipsa.backends.strongswan.files.charon_configuration import Source, read_charon_configuration
 from gossipsa.backends.strongswan.files.pool_listing import list_pools
@@ -31,6 +31,7 @@ from gossipsa.backends.strongswan.ha.lease_messages import (
     unmarking_messages,
     with_addresses,
 )
+from gossipsa.backends.strongswan.importing.import_plan import with_barrier
 from gossipsa.backends.strongswan.segments import segment_of
 from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S
 from gossipsa.backends.strongswan.vici.sa_listing import PASSIVE
@@ -46,7 +47,6 @@ _MARK_AGAIN_S = 50.0
 _RETRY_S = 0.25
 _BUSY_SHARE = 0.1
 """The share of time that retries may take: they list all IKE_SAs, and imports wait meanwhile."""
-_CONNECTING = "CONNECTING"
 _CONNECTIONS_POLL_S = 0.1
 
 
@@ -212,36 +212,22 @@ class AddressPools:
     async def _open(self, marks: _Marks) -> None:
         """Activate the closed segments, except those in which that would harm an IKE_SA.
 
-        An activation also activates passive IKE_SAs. From strongSwan 6.0.1 on it destroys those that are
-        being set up, and 6.0.1 crashes while doing so.
+        An activation also activates passive IKE_SAs, and may destroy unfinished logins.
         """
         session, count = marks.session, self._follower.segment_count
         closed = set(range(1, count + 1)) - marks.session.open_segments
         if not closed:
             return
-        is_overdue = trio.current_time() - session.began_s >= HALF_OPEN_WAIT_S
         for sa in (await session.listing.ike_sas()).values():
-            segment = segment_of(sa.remote.address, segment_count=count) if sa.remote else 0
-            if sa.state == PASSIVE and count > 1:
-                closed.discard(segment)
-            elif (
-                sa.state == _CONNECTING and segment in closed and is_overdue and _destroys_half_open(session)
-            ):
-                # The watchdog is about to activate the segment, which would be worse.
-                with suppress(CharonRefusedError):
-                    arguments = {"ike-id": sa.unique_id, "force": "yes", "timeout": "-1"}
-                    await session.commands.request("terminate", arguments)
-        set_ups = await self._follower.connecting(session)
-        closed -= {segment_of(address, segment_count=count) for address in set_ups}
-        messages = [
-            HaMessage(MessageType.SEGMENT_DROP, ((Attribute.SEGMENT, each),)) for each in sorted(closed)
-        ]
-        await self._follower.sender.send_until_read(encode_in_each(messages, session.wire_formats))
-        marks.session.open_segments |= closed
-
-
-def _destroys_half_open(session: CharonSession) -> bool:
-    return session.wire_formats[-1].destroys_half_open
+            if sa.state == PASSIVE and sa.remote and count > 1:
+                closed.discard(segment_of(sa.remote.address, segment_count=count))
+        # The watchdog is about to activate the segments, which would be worse than ending their logins.
+        is_overdue = trio.current_time() - session.began_s >= HALF_OPEN_WAIT_S
+        async with session.logins.free_of_logins(closed, count, by_force=is_overdue) as free:
+            messages = [HaMessage(MessageType.SEGMENT_DROP, ((Attribute.SEGMENT, each),)) for each in free]
+            datagrams = encode_in_each(with_barrier(messages), session.wire_formats)
+            await self._follower.sender.send_until_read(datagrams)
+        session.open_segments.update(free)
 
 
 async def _read_files() -> _Files:

@@ -2,6 +2,7 @@
 
 The holder looks after a tunnel from the arrival of the address, or the start of charon, until the tunnel is
 up. It then leaves it to charon's own actions, so that `swanctl --terminate` keeps its meaning.
+It also restarts the attempts that a takeover has ended, whatever their address.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from gossipsa.backends.strongswan.errors import CharonRefusedError
 from gossipsa.backends.strongswan.files.charon_configuration import is_own_address, read_charon_configuration
 from gossipsa.backends.strongswan.importing.listing import CharonListing
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.backends.strongswan.vici.sa_listing import ListedIkeSa
+from gossipsa.backends.strongswan.vici.sa_listing import ListedConnection, ListedIkeSa
 from gossipsa.backends.strongswan.vici.vici import ViciCommands
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.inspection.inspection import Inspection
@@ -85,6 +86,8 @@ class Initiator:
         self._reconfigured = trio.Event()
         self._tunnels: dict[IpAddress | None, list[Tunnel]] = {}
         """By service address. Those without one are never initiated, but are rid of duplicates too."""
+        self._actions: dict[str, Tunnel] = {}
+        """By connection, the tunnels as they are configured."""
         self._held: set[IpAddress] = set()
         self._progress: dict[str, _Progress] = {}
         self._used: dict[str, set[str]] = {}
@@ -139,6 +142,7 @@ class Initiator:
             await self._read_tunnels()
         for tunnel in (each for address in arrived for each in self._tunnels.get(address, ())):
             self._progress[tunnel.connection] = _Progress(now_s, is_arrival=True)
+        await self._restart_interrupted()
         elsewhere = self._tunnels.keys() & holders.keys() - held
         self._left_behind = {
             peer.spis: self._left_behind.get(peer.spis, now_s)
@@ -156,17 +160,37 @@ class Initiator:
     async def _read_tunnels(self) -> None:
         self._reconfigured = trio.Event()
         tunnels: dict[IpAddress | None, list[Tunnel]] = {}
-        loaded = self._charon.connections()
+        loaded, actions = self._charon.connections(), {}
         if any(each.has_peer for each in loaded.values()):
             for tunnel in tunnels_of(await trio.to_thread.run_sync(read_charon_configuration), loaded):
+                actions[tunnel.connection] = tunnel
                 if tunnel.address and self._service.can_hold(tunnel.address):
                     tunnels.setdefault(tunnel.address, []).append(tunnel)
                 else:
                     tunnels.setdefault(None, []).append(Tunnel(connection=tunnel.connection, address=None))
-        self._tunnels = tunnels
+        self._tunnels, self._actions = tunnels, actions
         if self._tell is not None:
             trapped = (at for at, there in tunnels.items() if at and any(each.has_trap for each in there))
             await self._tell(TrapsConfigured(addresses=frozenset(trapped)))
+
+    async def _restart_interrupted(self) -> None:
+        """Initiate again what a takeover has ended. VICI does not say for which children an attempt was."""
+        interrupted = self._charon.follower.session.logins.interrupted
+        while interrupted:
+            # The takeover holds the lock until the attempts are gone.
+            async with self._charon.changing:
+                name = interrupted.pop()
+            tunnel = self._actions.get(name) or Tunnel(connection=name, address=None)
+            children = self._charon.connections().get(name, ListedConnection()).children
+            wanted = tunnel.started or tunnel.resumed
+            if tunnel.address and self._service.can_hold(tunnel.address):
+                # Only the holder initiates, and only if no takeover brings the tunnel.
+                self._used.setdefault(name, set()).update(wanted)
+                self._progress.pop(name, None)
+                continue
+            wanted = wanted or frozenset(it for it in children if children[it].mode not in ("PASS", "DROP"))
+            plan = plan_for(wanted, await self._sas_of(tunnel), owned=set(), imported=())
+            await self._initiate(tunnel, plan.initiate)
 
     async def _stand_by(self, address: IpAddress, tunnels: Sequence[Tunnel]) -> None:
         if self._left_behind or await self._listing.half_open_count():
@@ -259,9 +283,8 @@ class Initiator:
 
     async def _initiate(self, tunnel: Tunnel, children: Iterable[str]) -> None:
         for child in children:
-            logger.info(
-                "initiating child %s of connection %s from %s", child, tunnel.connection, tunnel.address
-            )
+            source = f" from {tunnel.address}" if tunnel.address else ""
+            logger.info("initiating child %s of connection %s%s", child, tunnel.connection, source)
             # An activation destroys the half-open IKE_SAs that it has not seen beforehand.
             async with self._charon.changing:
                 # charon carries on with a slow DNS lookup. A refused child stays missing, and is tried again.

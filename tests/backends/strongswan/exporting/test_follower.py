@@ -40,6 +40,7 @@ def follower_behind(clients, nursery):
     follower = CharonFollower(CharonSettings(), socket, ClientTable(), forget_successor=lambda *_: False)
     follower.peer = SimpleNamespace(refusal=lambda: None)
     follower._session = CharonSession(
+        logins=None,
         events=None,
         commands=None,
         listing=None,

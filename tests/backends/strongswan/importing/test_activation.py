@@ -20,7 +20,7 @@ async def test_skip_is_applied_although_charon_stalls_on_the_last_message_that_i
         wire_formats=[wire_format],
         segment_count=16,
         other_clients=(),
-        connecting=None,
+        logins=None,
         listing=None,
     )
     assert applied == [encode(message_id_message(sa, 9), wire_format)]

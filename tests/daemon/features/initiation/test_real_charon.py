@@ -9,7 +9,6 @@ import trio
 
 from gossipsa.backends.ike_daemon import ImportClient
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.backends.strongswan.vici.attempts import attempts
 from gossipsa.core.model.inputs import CapabilitiesChanged
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon.features.initiation.initiator import Initiator
@@ -89,8 +88,9 @@ async def test_only_the_holder_initiates(charons, tmp_path, monkeypatch):
     async with beside(gateway) as follower, trio.open_nursery() as nursery:
         await follower.until(follower.charon.connections)
         await follower.charon.adopt_clients([])
-        async with gateway.vici() as vici:
-            assert [sa.connection for sa in await attempts(vici, follower.charon.connections())] == ["site"]
+        assert [sa.connection for sa in await follower.charon.follower.session.listing.half_open()] == [
+            "site"
+        ]
         settings = CharonSettings(vici_path=gateway.vici_path)
         initiator = Initiator(follower.charon, settings, AddressSettings(own=(SERVICE,)), core)
         initiator.follow(CapabilitiesChanged())
