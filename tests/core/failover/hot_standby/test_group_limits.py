@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from gossipsa.cli.demo.client_states import invent_client
-from gossipsa.core.failover.hot_standby.group_claims import GroupGrants
+from gossipsa.core.failover.hot_standby.group_grants import GroupGrants
 from gossipsa.core.failover.state.redirect import SendRedirect
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import ForwardArmed, SendDatagram

@@ -8,6 +8,7 @@ import pytest
 
 from gossipsa.core import timers
 from gossipsa.core.failover.hot_standby import group_claims as _group_claims
+from gossipsa.core.failover.hot_standby import group_grants
 from gossipsa.core.failover.hot_standby import groups as _groups
 from gossipsa.core.failover.hot_standby.arming import Arming
 from gossipsa.core.failover.state.redirect import SendRedirect
@@ -233,9 +234,7 @@ def test_lanes_that_are_given_away_contain_no_forwarded_number(after, has_bug, m
 @with_and_without_bug
 def test_next_holder_continues_above_a_group_claim(has_bug, monkeypatch):
     if has_bug:
-        monkeypatch.setattr(
-            _group_claims, "_claim_of", lambda c, _, e, __: _group_claims.ClientClaim(c, e, ())
-        )
+        monkeypatch.setattr(group_grants, "_claim_of", lambda c, _, e, __: group_grants.ClientClaim(c, e, ()))
     mesh = ArmedMesh("lan", 1)
     mesh.kill(OWNER)
     mesh.kill(mesh.wait_for(ForwardArmed))
