@@ -49,7 +49,8 @@ def test_the_client_gets_an_spi_from_the_range(found):
 
 def test_missing_precautions_are_only_warnings(found):
     assert all(each in found["without"]["doctor"] for each in WARNINGS)
-    assert [found[when]["statuses"] for when in ("without", "repeated", "restarted")] == [[0, 0]] * 3
+    for when in ("without", "repeated", "restarted"):
+        assert (found[when]["doctor's status"], found[when]["faults of a stop"]) == (0, [])
 
 
 def test_a_repeat_adds_them_and_leaves_charon_running(found):
@@ -57,7 +58,7 @@ def test_a_repeat_adds_them_and_leaves_charon_running(found):
     assert found["repeat"].count("which takes effect when charon next starts") == 2
     assert (after["charon"], after["session"]) == (before["charon"], before["session"])
     assert not any(each in after["doctor"] for each in WARNINGS)
-    assert "when charon next starts" in after["doctor"]
+    assert after["doctor"].count("when charon next starts") == 2
     assert (restarted["core"], restarted["swap"], restarted["session"]) == ("1", "0", before["session"])
     assert "when charon next starts" not in restarted["doctor"]
 

@@ -39,7 +39,8 @@ def check_key_memory() -> Iterator[DropIn | NotChecked]:
 def _has_limits(unit: str, process: str) -> bool:
     group = _CONTROL_GROUPS / services.unit_property(unit, "ControlGroup").lstrip("/")
     has_swap = len(_text(_PROC / "swaps").splitlines()) > 1
-    core = re.search(r"Max core file size +(\S+)", _text(_PROC / process / "limits"))
+    # The hard limit, as in the unit's property. The soft one is 0 by default.
+    core = re.search(r"Max core file size +\S+ +(\S+)", _text(_PROC / process / "limits"))
     return bool(core and core[1] in _NO_CORE) and (not has_swap or _text(group / "memory.swap.max") == "0\n")
 
 

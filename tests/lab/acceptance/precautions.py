@@ -54,12 +54,12 @@ class Precautions(Mesh):
 
     def _judged(self, gateway: Gateway) -> dict:
         doctor = self._operator.type(gateway.name, "gossipsa doctor")
+        # The verdict itself depends on whether the client is known to follow a redirect.
+        stop = self._operator.type(gateway.name, "gossipsa status --safe-to-stop --json")
         return _state(gateway) | {
             "doctor": " ".join(doctor.stdout.split()),
-            "statuses": [
-                doctor.returncode,
-                self._operator.type(gateway.name, "gossipsa status --safe-to-stop").returncode,
-            ],
+            "doctor's status": doctor.returncode,
+            "faults of a stop": json.loads(stop.stdout)["faults"],
             "session": self.clients[0].session()["initiator-spi"],
         }
 
