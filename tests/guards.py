@@ -76,10 +76,8 @@ GUARDS = {
         "tests/sim/test_determinism.py::test_same_seed_gives_the_same_trace_twice_and_another_seed_another",
     ),
     "Releases": (
-        *(f"tests/releases/test_{it}.py" for it in ("interface", "values", "documented", "old_paths")),
-        *(f"tests/releases/test_{it}.py" for it in ("retired_names", "lease_ledger", "setup_files")),
-        *(f"tests/releases/test_stored_{it}.py" for it in ("formats", "by_fifth", "by_sixth")),
-        "tests/releases/test_processes.py::test_gateways_are_upgraded_one_by_one_and_back[830d4b07]",
+        *(f"tests/releases/test_{it}.py" for it in ("interface", "values", "documented", "processes")),
+        *(f"tests/releases/test_{it}_files.py" for it in ("stored", "setup")),
     ),
 }
 ALL = (

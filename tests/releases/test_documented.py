@@ -14,7 +14,7 @@ from tests.releases.earlier_release import LATEST
 from tools.reference.pages import render
 
 _PINNED_COLUMNS = ("Type", "Label", "Answer", "Other fields")
-_ANNOUNCED = ("`gossipsa_counter_dumps_total`", "`gossipsa_counter_dumps_failed_total`")
+_ANNOUNCED = ("`gossipsa_counter_dumps_total`", "`gossipsa_counter_dumps_failed_total`", "`message-withheld`")
 """The names whose removal the changelog lists. Empty it after a release."""
 _MARKUP = re.compile(r"<a id=[^>]*></a>|(?<=\])\([^)]*\)")
 
