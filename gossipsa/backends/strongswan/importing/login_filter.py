@@ -44,14 +44,14 @@ class LoginFilter:
 
     async def close_segments(self, segments: Collection[int], *, segment_count: int) -> None:
         """Close these segments and open all others. A failure is only logged, since a takeover must go on."""
+        if segments:
+            messages = await trio.to_thread.run_sync(_closing, frozenset(segments), segment_count)
+        else:
+            messages = _TABLE.delete()
         try:
             with trio.move_on_after(_WAIT_S, shield=True):
                 await trio.to_thread.run_sync(
-                    self._write,
-                    frozenset(segments),
-                    segment_count,
-                    limiter=self._one_at_a_time,
-                    abandon_on_cancel=True,
+                    self._connection.commit, messages, limiter=self._one_at_a_time, abandon_on_cancel=True
                 )
         except KernelError as error:
             if not self._has_warned:
@@ -61,20 +61,18 @@ class LoginFilter:
     def close(self) -> None:
         self._connection.close()
 
-    def _write(self, segments: frozenset[int], segment_count: int) -> None:
-        messages = _TABLE.delete()
-        if segments:
-            lease = nft.element(bytes((socket.IPPROTO_UDP,)), int(EXPIRY_S * 1e9))
-            start, end = _layout()
-            messages += start + _passing_others(segments, segment_count) + end + _TABLE.add(_LEASE, [lease])
-        self._connection.commit(messages)
+
+def _closing(segments: frozenset[int], segment_count: int) -> bytes:
+    lease = nft.element(bytes((socket.IPPROTO_UDP,)), int(EXPIRY_S * 1e9))
+    start, end = _layout()
+    return start + _passing_others(segments, segment_count) + end + _TABLE.add(_LEASE, [lease])
 
 
 @cache
 def _layout() -> tuple[bytes, bytes]:
     """The messages before and after those that depend on the segments. Encoding them takes milliseconds."""
     unless_leased = [nft.meta(nft.META_L4PROTO), nft.is_not_in(_LEASE), nft.ACCEPT]
-    start = _TABLE.create() + _TABLE.new_set(_LEASE, nft.IP_PROTOCOL, nft.TIMEOUTS)
+    start = _TABLE.delete() + _TABLE.create() + _TABLE.new_set(_LEASE, nft.IP_PROTOCOL, nft.TIMEOUTS)
     return start + _TABLE.chain(_CHAIN, nft.INPUT, [unless_leased]), _TABLE.rules(_CHAIN, _dropping_logins())
 
 
