@@ -65,6 +65,8 @@ def network_namespace() -> Iterator[None]:
         if libc.unshare(_CLONE_NEWNET) != 0:
             pytest.skip(f"no new network namespace: {os.strerror(ctypes.get_errno())}")
         try:
+            # Idle worker threads are still in the former namespace, and would open sockets there.
+            trio._core._thread_cache.THREAD_CACHE._idle_workers.clear()
             for command in (
                 "ip link set lo up",
                 f"ip address add {GATEWAY_ADDRESS}/32 dev lo",
