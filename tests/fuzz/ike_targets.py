@@ -76,7 +76,7 @@ def _messages_of_clients() -> Iterator[Target]:
     taker, keeper, restart = Taker(), Keeper(), Session(known=0)
 
     def hear_at_taker(data: bytes) -> None:
-        taker.windows.has(taker.case)
+        taker.windows.has(taker.case, now_ns=0)
         taker.hear(data, data)
         # From two places in turn: one at which the client is known already is not looked at.
         known = taker.state.ike_sa.remote

@@ -1,5 +1,7 @@
 """Events that meet a group takeover between its claim and its traffic, at the claimant and at a replica."""
 
+from types import SimpleNamespace
+
 import pytest
 from msgspec.structs import replace
 
@@ -238,7 +240,7 @@ def test_client_of_two_claims_goes_to_the_one_that_is_won_or_higher(boot, is_won
 @pytest.mark.parametrize("method", ["lan", "redirect"])
 def test_owner_is_noted_as_a_possible_rival_before_anything_is_sent(method):
     mesh, noted = Claiming(method), []
-    mesh.parts.groups._before_sending = noted.append
+    mesh.parts.groups._redirected_owners = SimpleNamespace(add=noted.append)
     mesh.answer()
     assert mesh.forwarded()
     assert noted == [GatewayInstance(OWNER, mesh.record.epoch.boot)]

@@ -1,5 +1,7 @@
 """What a client takes along when it leaves its group: numbers, message IDs, and the news of its owner."""
 
+from types import SimpleNamespace
+
 import pytest
 from msgspec.structs import replace
 
@@ -202,7 +204,7 @@ def test_routed_address_tests_the_path_before_it_uses_a_message_id():
 def test_release_is_claimed_from_all_gateways_and_its_owner_is_noted_as_a_possible_rival():
     mesh, client, _ = armed_client()
     groups, noted = parts_of(mesh, "b").groups, []
-    groups._before_sending = noted.append
+    groups._redirected_owners = SimpleNamespace(add=noted.append)
     parts_of(mesh, OWNER).grants.hear = lambda *_, **__: None  # it has not really released the client
     groups.take(OWNER, [client], _groups.Cause.RELEASED, now_ns=mesh.now_ns)
     assert sorted(to for to, _ in groups._outbox.messages) == [OWNER, "c"]

@@ -49,7 +49,7 @@ class Taker:
         self.windows, self.deadlines = owner.ike_windows, owner.deadlines
         self.repair = owner.used_message_ids
         self.windows.restoring(self.case, self.state.ike_sa)
-        self.windows.has(self.case)
+        self.windows.has(self.case, now_ns=0)
         self.now_ns = 10**9
 
     def hear(self, *messages: bytes) -> None:
@@ -197,7 +197,7 @@ def test_response_that_a_skip_has_erased_is_made_again(taker, order):
             taker.hear(liveness_check)
         elif step == "skip":
             taker.repair.skipped(case, is_applied=True, now_ns=taker.now_ns)
-            taker.windows.has(case)
+            taker.windows.has(case, now_ns=0)
         else:
             taker.replicator.change(CLIENT, with_expected(case.record.state, EXPECTED + 1))
             taker.windows.changed(case, now_ns=taker.now_ns)

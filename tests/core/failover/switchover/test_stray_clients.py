@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
+from gossipsa.core.failover.state.states import State
 from gossipsa.core.failover.switchover.stray_clients import StrayClients
 from gossipsa.core.model.failover_messages import AnswerOffers, OfferAnswer, OfferOutcome
 from gossipsa.core.model.record import ClientRecord
@@ -34,8 +36,10 @@ class Keeper:
         self.keep(self.state, sequence=1)
         self.stray_clients = StrayClients(
             shared,
-            is_being_taken=self.taken.__contains__,
-            claim_if_served=lambda record: record.client in self.served,
+            coordinator=SimpleNamespace(
+                state_of=lambda client: State.WAITING if client in self.taken else None
+            ),
+            connections=SimpleNamespace(claim_if_served=lambda record: record.client in self.served),
         )
 
     def keep(self, state: ClientState, *, sequence: int) -> None:
