@@ -17,6 +17,7 @@ from gossipsa.backends.strongswan.files.configuration_file import is_enabled
 from gossipsa.backends.strongswan.importing.suitability import integrity_name
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.daemon.config import Configuration
+from gossipsa.daemon.doctor.bird import check_bird
 from gossipsa.daemon.doctor.charon_checks import check_charon
 from gossipsa.daemon.doctor.charon_coverage import charon_gaps
 from gossipsa.daemon.doctor.charon_facts import CharonFacts, addresses_with_clients, find_charon
@@ -103,6 +104,7 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
         survey.add(_check_keepalived(host, configuration, charon))
     if configuration.xfrm is not None:
         survey.add(check_conntrack())
+        survey.add(check_bird())
     settings = charon.configuration.settings if charon else {}
     survey.add(check_precautions(configuration, settings, host.offload_modules))
     survey.add(check_frr(configuration))
