@@ -1,5 +1,5 @@
 # Everything runs in a virtual environment of its own, made on first use.
-PYTHON ?= python3
+PYTHON ?= $$(packaging/find-python)
 VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
@@ -83,8 +83,9 @@ endurance: $(STAMP)
 browser: $(STAMP)
 	$(BIN)/pytest -m long tests/cli/web
 
+# On the Python of the packages.
 bench: $(STAMP)
-	$(BIN)/python -m tests.bench
+	"$$($(BIN)/python -m tests.lab.interpreter)" -m tests.bench
 
 sim: $(STAMP)
 	$(BIN)/python -m sim all --seeds 0..19
@@ -102,7 +103,7 @@ model: $(STAMP)
 
 # The packages for this machine's architecture. Needs no development tools.
 package: $(DEMO_STAMP)
-	$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt build
+	$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt build py-rattler
 	$(BIN)/python packaging/debian_package.py
 
 # For amd64 and arm64: out/gossipsa_*.deb, and out/gossipsa-client_*.deb.
@@ -120,26 +121,18 @@ reference: $(STAMP)
 	$(BIN)/python -m tools.reference
 
 clean:
-	rm -rf $(VENV) out build *.egg-info
+	rm -rf $(VENV) .python out build *.egg-info
 
-# Upgrades the pinned versions. Needs both Pythons: where the newest release of a library has left Debian 12's behind, each gets a pin.
-OLDEST := 3.11
-NEWEST := 3.15
+# Upgrades all pins: the libraries, and the packages' Python with its OpenSSL.
 pins:
-	set -e; for version in $(OLDEST) $(NEWEST); do \
-		python$$version -m venv --clear out/pins/$$version; \
-		out/pins/$$version/bin/pip install --quiet --disable-pip-version-check -e '.[dev,demo]'; \
-		out/pins/$$version/bin/pip freeze --exclude-editable | LC_ALL=C sort >out/pins/$$version.txt; \
-	done
-	{ echo '# The versions in .venv. `make pins` upgrades them.'; export LC_ALL=C; { \
-		comm -12 out/pins/$(OLDEST).txt out/pins/$(NEWEST).txt; \
-		comm -23 out/pins/$(OLDEST).txt out/pins/$(NEWEST).txt | sed 's/$$/; python_version < "$(NEWEST)"/'; \
-		comm -13 out/pins/$(OLDEST).txt out/pins/$(NEWEST).txt | sed 's/$$/; python_version >= "$(NEWEST)"/'; \
-	} | sort -f -t= -k1,1; } >constraints.txt
-	$(MAKE) bundled
+	python="$(PYTHON)" && "$$python" -m venv --clear out/pins
+	out/pins/bin/pip install --quiet --disable-pip-version-check -e '.[dev,demo]'
+	{ echo '# The versions in .venv. `make pins` upgrades them.'; \
+		out/pins/bin/pip freeze --exclude-editable | LC_ALL=C sort -f -t= -k1,1; } >constraints.txt
+	out/pins/bin/python packaging/debian_package.py --pin-python
 
 $(DEMO_STAMP): pyproject.toml constraints.txt
-	test -x $(BIN)/pip || $(PYTHON) -m venv $(VENV)
+	@test -x $(BIN)/pip -a -x $(BIN)/python$$(cat .python-version) || { python="$(PYTHON)" && "$$python" -m venv --clear $(VENV); }
 	$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt -e '.[demo]'
 	touch $@
 
@@ -150,11 +143,11 @@ $(STAMP): $(DEMO_STAMP)
 .PHONY: bundled release
 
 # Pins the libraries of the Debian packages to constraints.txt. A change raises the packages' revision.
-bundled: $(DEMO_STAMP)
+bundled: $(STAMP)
 	$(BIN)/python packaging/debian_package.py --pin
 
 # The wheel, the source archive, all Debian packages and their checksums, in out/release. Needs root.
 # TAG=vX.Y.Z also checks the version, the changelog and the checkout.
 release: $(DEMO_STAMP)
-	$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt build
+	$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt build py-rattler
 	packaging/release

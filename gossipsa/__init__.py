@@ -20,5 +20,14 @@ Beside them:
 Start with docs/internals/architecture.md, then read `core.gateway`.
 """
 
+import sys
+
+# Any Python may have the package's directory in its PYTHONPATH.
+if sys.version_info < (3, 15):
+    raise ImportError(
+        f"gossipsa needs Python 3.15, but this is {sys.version.split()[0]}. With the Debian package, run "
+        "your program with `gossipsa-python`. docs/reference/applications.md has other ways"
+    )
+
 __version__ = "0.9.0"
 """The only definition of the version. The wheel and the Debian packages read it from here."""

@@ -12,6 +12,7 @@ PINS = Path(__file__).with_name("bundled.txt")
 _HEADER = """\
 # The libraries in the Debian packages. `make bundled` generates this file from constraints.txt.
 # revision: {}
+# SHA-256 of interpreter.txt: {}
 """
 
 
@@ -26,12 +27,13 @@ def pin_of(library: str) -> str:
     return str(re.findall(rf"(?m)^{name}==.*\n(?: .*\n)*", PINS.read_text())[0])
 
 
-def write_pins(wheels: Iterable[Path], pins: Path = PINS) -> None:
-    """Pin these wheels. A change raises the revision, so that apt takes the next build for an upgrade."""
+def write_pins(wheels: Iterable[Path], interpreter_pins: bytes, pins: Path = PINS) -> None:
+    """Pin these wheels. A change here or in the interpreter raises the revision, so that apt upgrades."""
     hashes = defaultdict(list)
     for wheel in sorted(wheels):
         name, version, *_ = wheel.name.lower().split("-")
         hashes[f"{name}=={version}"].append(f"--hash=sha256:{hashlib.sha256(wheel.read_bytes()).hexdigest()}")
     text = "".join(" \\\n    ".join([pin, *each]) + "\n" for pin, each in sorted(hashes.items()))
-    if pins.read_text() != _HEADER.format(revision(pins)) + text:
-        pins.write_text(_HEADER.format(revision(pins) + 1) + text)
+    digest = hashlib.sha256(interpreter_pins).hexdigest()
+    if pins.read_text() != _HEADER.format(revision(pins), digest) + text:
+        pins.write_text(_HEADER.format(revision(pins) + 1, digest) + text)

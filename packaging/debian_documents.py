@@ -6,8 +6,10 @@ import os
 import time
 from collections.abc import Iterator
 from email.utils import formatdate
-from importlib.metadata import Distribution, distributions
+from importlib.metadata import distributions
 from pathlib import Path
+
+from runtime import HOME, PRIVATE
 
 _COPYRIGHT = """\
 gossipsa is Copyright (C) 2026 the gossipsa contributors.
@@ -15,8 +17,9 @@ gossipsa is Copyright (C) 2026 the gossipsa contributors.
 It is licensed under the Apache License, Version 2.0. On Debian systems, the
 full text is in /usr/share/common-licenses/Apache-2.0.
 
-This package also contains the following Python packages. Their copyright
-notices and licenses are in the files listed with each.
+This package also contains CPython, the libraries that it is linked to, and
+Python packages. Their copyright notices and licenses are in the files listed
+with each.
 """
 
 
@@ -38,16 +41,26 @@ def changelog(version: str) -> str:
     )
 
 
-def copyright_text(root: Path, private: str) -> str:
-    """gossipsa's license, and a list of the Python packages in `root / private` with their license files."""
-    bundled = sorted(distributions(path=[str(root / private)]), key=lambda each: each.name.lower())
-    lines = [line for each in bundled if each.name != "gossipsa" for line in _entry(each, private)]
-    return _COPYRIGHT + "".join(f"{line}\n" for line in lines)
+def copyright_text(root: Path) -> str:
+    """gossipsa's license, and a list of everything else in the package with its license files."""
+    entries = "".join(
+        f"\n{title}\n" + "".join(f"  /{file.relative_to(root)}\n" for file in files)
+        for title, files in _bundled(root)
+    )
+    return _COPYRIGHT + entries
 
 
-def _entry(package: Distribution, private: str) -> Iterator[str]:
-    yield ""
-    yield f"{package.name} {package.version}"
-    for file in package.files or ():
-        if file.parts[0].endswith(".dist-info") and file.name.startswith(("LICEN", "COPYING", "NOTICE")):
-            yield f"  /{private}/{file}"
+def _bundled(root: Path) -> Iterator[tuple[str, list[Path]]]:
+    for directory in sorted((root / HOME / "licenses").iterdir()):
+        yield directory.name.replace("-", " "), sorted(filter(Path.is_file, directory.rglob("*")))
+    (pip,) = (root / HOME).glob("lib/*/ensurepip/_bundled/pip-*.whl")
+    yield f"pip {pip.name.split('-')[1]}, with its licenses inside the archive", [pip]
+    for package in sorted(distributions(path=[str(root / PRIVATE)]), key=lambda each: each.name.lower()):
+        if package.name != "gossipsa":
+            files = [
+                root / PRIVATE / file
+                for file in package.files or ()
+                if file.parts[0].endswith(".dist-info")
+                and file.name.startswith(("LICEN", "COPYING", "NOTICE"))
+            ]
+            yield f"{package.name} {package.version}", files

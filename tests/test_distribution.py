@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
 import re
 import runpy
@@ -91,15 +92,17 @@ def test_packages_bundle_the_tested_versions() -> None:
     bundled = set(re.findall(r"(?m)^\S+==\S+", (REPOSITORY / "packaging/bundled.txt").read_text()))
     assert bundled
     assert bundled <= set(tested), "run `make bundled`"
+    digest = hashlib.sha256((REPOSITORY / "packaging/interpreter.txt").read_bytes()).hexdigest()
+    assert digest in (REPOSITORY / "packaging/bundled.txt").read_text(), "run `make bundled`"
 
 
-def test_only_a_changed_library_raises_the_revision(tmp_path: Path) -> None:
+def test_only_a_changed_library_or_interpreter_raises_the_revision(tmp_path: Path) -> None:
     bundled = runpy.run_path(str(REPOSITORY / "packaging/bundled.py"))
     pins, library = tmp_path / "pins", tmp_path / "library-1.0-py3-none-any.whl"
     pins.write_text("# revision: 0\n")
-    for content, revision in (("first", 1), ("first", 1), ("patched", 2)):
+    for content, python, revision in (("a", b"1", 1), ("a", b"1", 1), ("b", b"1", 2), ("b", b"2", 3)):
         library.write_text(content)
-        bundled["write_pins"]([library], pins)
+        bundled["write_pins"]([library], python, pins)
         assert bundled["revision"](pins) == revision
 
 

@@ -1,5 +1,6 @@
 """The Debian packages' scripts, with their paths moved into a directory in which no systemd runs."""
 
+import json
 import os
 import re
 import shutil
@@ -17,8 +18,7 @@ SYSTEMCTL = shutil.which("systemctl")
 @pytest.fixture
 def root(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
-    for name in ("py3compile", "gossipsa"):
-        write_program(tmp_path / name, "")
+    write_program(tmp_path / "gossipsa", "")
     return tmp_path
 
 
@@ -27,10 +27,10 @@ def write_program(file, text):
     file.chmod(0o755)
 
 
-def run_script(root, name, *arguments):
+def run_script(root, name, *arguments, check=True):
     text = (REPOSITORY / "packaging/debian" / name).read_text()
     text = re.sub(r"(?<=[ =])/(run|usr|etc|var)/", rf"{root}/\1/", text)
-    subprocess.run(["sh", "-c", text, name, *arguments], check=True)
+    return subprocess.run(["sh", "-c", text, name, *arguments], check=check).returncode
 
 
 @pytest.mark.parametrize(("is_replaced", "is_active"), [(True, False), (True, True), (False, False)])
@@ -66,16 +66,24 @@ def test_the_agent_keeps_its_state_through_an_upgrade_and_a_reinstallation(root,
     assert not list(root.glob("var/lib/*"))
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="a mount namespace needs root")
-def test_an_upgrade_shows_the_running_daemon_the_keys_that_its_unit_no_longer_hides(root):
-    names = ("etc/swanctl/private", "etc/swanctl/rsa", "etc/gossipsa/backup")
-    for name in ("run/systemd/system", "inaccessible/dir", *(f"{each}/key" for each in names)):
-        (root / name).mkdir(parents=True)
-    hide = "".join(f"mount -n --bind inaccessible/dir {name}; " for name in names)
-    command = ["unshare", "--mount", "sh", "-ec", f"{hide}echo; read line; ls -d etc/*/*/key"]
-    with subprocess.Popen(command, cwd=root, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as daemon:
-        assert daemon.stdout.readline()
-        answers = f"*MainPID*) echo {daemon.pid};; *Inaccessible*) echo -{root}/etc/swanctl/rsa;;"
-        write_program(root / "systemctl", f'case "$*" in {answers} esac')
-        run_script(root, "control/postinst", "configure", "0.5.0-1")
-        assert daemon.communicate(b"\n")[0] == b"etc/swanctl/private/key\n"
+@pytest.mark.skipif(not shutil.which("dpkg"), reason="needs dpkg")
+@pytest.mark.parametrize(
+    ("installed", "daemon", "refused"),
+    [
+        ("0.7.0-1", "0.7.0", "0.7.0"),
+        ("0.7.0-1", "silent", "0.7.0-1"),
+        ("0.8.0-1", "0.7.0", "0.7.0"),
+        ("0.7.0-1", "stopped", None),
+        ("0.8.0-1", "0.8.0", None),
+        ("0.10.0-1", "silent", None),
+    ],
+)
+def test_a_daemon_that_cannot_share_a_mesh_is_not_replaced(root, capfd, installed, daemon, refused):
+    write_program(root / "systemctl", str(daemon != "stopped").lower())
+    status = json.dumps({"members": [{"version": "0.1.0"}], "version": daemon}, indent=2)
+    write_program(root / "gossipsa", f"echo '{status}'" if daemon[0].isdigit() else "exit 1")
+    assert run_script(root, "control/preinst", "upgrade", installed, check=False) == bool(refused)
+    said = capfd.readouterr().err
+    assert re.findall(r"version (\S+) is running.*Upgrade all gateways to 0.8.0", said) == [refused] * bool(
+        refused
+    )

@@ -13,10 +13,7 @@ jobs:
   check:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
-    strategy:
-      matrix:
-        image: ["debian:12", "python:3.15"]
-    container: ${{ matrix.image }}
+    container: debian:12
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make python3-venv
       - uses: actions/checkout@v4

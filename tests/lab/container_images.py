@@ -14,7 +14,7 @@ from tests.lab.debian_root import DebianRoot, RootUnavailableError, cache, locke
 _REPOSITORY = Path(__file__).resolve().parents[2]
 _TARGETS = {"gossipsa": "gossipsa", "gossipsa-strongswan": "strongswan"}
 """The Containerfile's stage for each image name."""
-_BASE = DebianRoot(name="debian13-minimal", suite="trixie", packages=(), has_python=False)
+_BASE = DebianRoot(name="debian13-minimal", suite="trixie", packages=())
 """The release of the Containerfile's default base."""
 _MACHINE_CERTIFICATES = "/etc/ssl/of-this-machine.crt"
 
@@ -52,7 +52,8 @@ class ContainerImages:
             if tag not in self._buildah("images", "--format", "{{.Name}}").split():
                 container = self._buildah("from", "scratch")
                 self._buildah("add", container, str(_BASE.path), "/")
-                self._buildah("config", "--env", f"PIP_CERT={_MACHINE_CERTIFICATES}", container)
+                for variable in ("PIP_CERT", "SSL_CERT_FILE"):
+                    self._buildah("config", "--env", f"{variable}={_MACHINE_CERTIFICATES}", container)
                 self._buildah("commit", "--rm", container, tag)
             for name, target in _TARGETS.items():
                 options = ["--layers", "--isolation=chroot", "--pull-never", f"--build-arg=BASE={tag}"]

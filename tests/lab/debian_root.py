@@ -1,8 +1,8 @@
 """Makes the root directory of another Debian release, and runs commands in it.
 
 A root is made once, in a cache directory: by debootstrap, from the package source of this machine, with the
-lab's packages and a virtual environment of the project. It is made anew when its recipe changes: its name has
-a digest of that. What a broken attempt left is removed by the next.
+lab's packages. Its name has a digest of its recipe, so a change makes a new one. What a broken attempt left
+is removed by the next.
 """
 
 import contextlib
@@ -14,10 +14,8 @@ import os
 import re
 import shlex
 import shutil
-import ssl
 import subprocess
 import time
-import tomllib
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -25,14 +23,8 @@ CACHE_ENVIRONMENT_NAME = "GOSSIPSA_LAB_CACHE"
 MIRROR_ENVIRONMENT_NAME = "GOSSIPSA_LAB_MIRROR"
 PACKAGES = tuple(Path(__file__).with_name("packages.txt").read_text().split())
 
-_PROJECT = Path(__file__).resolve().parents[2] / "pyproject.toml"
 _SEARCH_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-_VIRTUAL_ENVIRONMENT = Path("/opt/gossipsa-lab")
 _CERTIFICATES = "/etc/ssl/of-this-machine.crt"
-_CERTIFICATE_VARIABLES = ("SSL_CERT_FILE", "PIP_CERT", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
-"""In Debian 12's pip, the last two override PIP_CERT."""
-_TEST_TOOLS = ("pytest", "hypothesis")
-"""Of what the project is developed with, these run in the lab."""
 _DIGEST_LENGTH = 12
 _UNUSED_S = 14 * 86400
 """A root of another recipe is kept for so long: another branch may need it."""
@@ -50,7 +42,6 @@ class DebianRoot:
         name: begins the name of its directory.
         suite: the release, as debootstrap names it.
         packages: what is installed beside the essentials.
-        has_python: it has a virtual environment with what the project and its tests need.
         base: a root to copy and add to, which is faster than debootstrap.
         script: shell commands that run in the root after its packages are installed.
     """
@@ -58,21 +49,15 @@ class DebianRoot:
     name: str
     suite: str
     packages: tuple[str, ...] = PACKAGES
-    has_python: bool = True
     base: "DebianRoot | None" = None
     script: str = ""
 
     @property
     def path(self) -> Path:
-        recipe = [self.suite, self.packages, self._python_packages()]
+        recipe = [self.suite, self.packages]
         recipe += filter(None, (self.base and self.base.path.name, self.script))
         digest = hashlib.sha256(json.dumps(recipe).encode()).hexdigest()[:_DIGEST_LENGTH]
         return cache() / f"{self.name}-{digest}"
-
-    @property
-    def python(self) -> Path:
-        """The interpreter, as commands in the root name it."""
-        return _VIRTUAL_ENVIRONMENT / "bin" / "python"
 
     def why_unavailable(self) -> str | None:
         """Return what keeps this machine from making the root, or None."""
@@ -121,13 +106,6 @@ class DebianRoot:
         """
         return _enter(self.path, argv, shared=shared)
 
-    def _python_packages(self) -> list[str]:
-        if not self.has_python:
-            return []
-        project = tomllib.loads(_PROJECT.read_text())["project"]
-        tools = project["optional-dependencies"]["dev"]
-        return [*project["dependencies"], *(tool for tool in tools if tool.startswith(_TEST_TOOLS))]
-
     def _remove_others(self) -> None:
         # One star would take what belongs to a name that begins like this one.
         of_this_name = re.compile(rf"{re.escape(self.name)}-[0-9a-f]{{{_DIGEST_LENGTH}}}(\.partial)?")
@@ -171,10 +149,6 @@ class DebianRoot:
             if self.script:
                 run_inside("its set-up script", "sh", "-ec", self.script)
             run_inside("tidying up", "apt-get", "clean")
-            if self.has_python:
-                run_inside("Python", "python3", "-m", "venv", str(_VIRTUAL_ENVIRONMENT))
-                pip = [str(self.python), "-m", "pip", "install", "-q"]
-                run_inside("Python's packages", *pip, *self._python_packages())
 
 
 def _copy_network_files(root: Path) -> None:
@@ -182,14 +156,14 @@ def _copy_network_files(root: Path) -> None:
 
     Copies: packages write to these places while they are installed, which must not reach the machine.
     """
-    certificates = os.environ.get("SSL_CERT_FILE") or ssl.get_default_verify_paths().cafile
+    certificates = os.environ.get("SSL_CERT_FILE") or "/etc/ssl/certs/ca-certificates.crt"
     copies = {
         "/etc/resolv.conf": "etc/resolv.conf",
         "/etc/hosts": "etc/hosts",
         certificates: _CERTIFICATES[1:],
     }
     for source, target in copies.items():
-        if source and Path(source).is_file():
+        if Path(source).is_file():
             (root / target).unlink(missing_ok=True)
             (root / target).parent.mkdir(parents=True, exist_ok=True)
             shutil.copyfile(source, root / target)
@@ -201,9 +175,10 @@ def _install_in(root: Path, argv: Sequence[str]) -> list[str]:
     Packages run scripts there: nothing that belongs to the machine is mounted for them to change. Debootstrap
     has made the devices that they need.
     """
-    trust = [f"{name}={_CERTIFICATES}" for name in _CERTIFICATE_VARIABLES]
     mounts = [f"mount -t proc -o ro proc {shlex.quote(str(root / 'proc'))}"]
-    return _chroot(root, ["env", "DEBIAN_FRONTEND=noninteractive", *trust, *argv], mounts)
+    return _chroot(
+        root, ["env", "DEBIAN_FRONTEND=noninteractive", f"SSL_CERT_FILE={_CERTIFICATES}", *argv], mounts
+    )
 
 
 def _enter(root: Path, argv: Sequence[str], *, shared: Sequence[Path]) -> list[str]:

@@ -15,9 +15,7 @@ from tests.lab.debian_root import DebianRoot
 from tests.lab.laboratory import Laboratory
 from tests.lab.waiting import wait_until
 
-ROOT = DebianRoot(
-    name="freeradius", suite="trixie", packages=("freeradius",), has_python=False, base=other_daemons.ROOT
-)
+ROOT = DebianRoot(name="freeradius", suite="trixie", packages=("freeradius",), base=other_daemons.ROOT)
 SECRET = "only-for-the-lab"
 _STOCK = "etc/freeradius/3.0"
 _EAP = "eap {\n default_eap_type = mschapv2\n mschapv2 {\n }\n}\n"

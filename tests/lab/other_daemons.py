@@ -12,7 +12,6 @@ ROOT = DebianRoot(
     name="ike-daemons",
     suite="trixie",
     packages=("libreswan", "openiked", "iproute2", "procps", "iputils-ping"),
-    has_python=False,
 )
 
 

@@ -1,4 +1,4 @@
-"""The systems that the lab runs on: releases of Debian, each with a kernel, strongSwan and Python of its own.
+"""The systems that the lab runs on: releases of Debian, each with a kernel and strongSwan of its own.
 
 A machine that runs one of the releases is that system itself. The others are made, and live in a directory.
 """
@@ -7,11 +7,11 @@ import dataclasses
 import functools
 import os
 import platform
-import sys
 from collections.abc import Sequence
 from pathlib import Path
 
 from tests.lab.debian_root import DebianRoot
+from tests.lab.interpreter import pinned_python, python_directories
 
 SYSTEMS_ENVIRONMENT_NAME = "GOSSIPSA_LAB_SYSTEMS"
 
@@ -29,8 +29,10 @@ class System:
     root: DebianRoot | None
 
     def command(self, argv: Sequence[str], *, shared: Sequence[Path] = ()) -> list[str]:
-        """Return the command that runs argv there; it sees these directories in their places."""
-        return list(argv) if self.root is None else self.root.command(argv, shared=shared)
+        """Return the command that runs argv there; it sees these directories and Python's."""
+        if self.root is None:
+            return list(argv)
+        return self.root.command(argv, shared=[*shared, *python_directories()])
 
     @property
     def suite(self) -> str:
@@ -38,7 +40,7 @@ class System:
 
     @property
     def python(self) -> str:
-        return sys.executable if self.root is None else str(self.root.python)
+        return str(pinned_python())
 
 
 _SUITES = {"debian12": "bookworm", "debian13": "trixie", "sid": "sid"}

@@ -4,13 +4,12 @@ Each system is seen through an overlay, so that it has nothing of it afterwards.
 """
 
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
-from tests.lab import kernel, systems
-from tests.lab.scenario_job import REPOSITORY
+from tests.lab import systems
+from tests.lab.acceptance.job import build_package
 
 SCRIPT = """
 set -e
@@ -24,6 +23,11 @@ cd /root
 # The lab's systems lack nftables, which only the running daemon uses.
 dpkg -i --ignore-depends=nftables package.deb
 gossipsa --version
+gossipsa-python -m venv --system-site-packages environment
+environment/bin/python -c 'import gossipsa.api, pip, sqlite3, ssl; "".encode("gbk")' &&
+    echo "usable by programs"
+sed -n 's/^  \\//\\//p' /usr/share/doc/gossipsa/copyright | xargs ls > /dev/null
+echo "licensed:" $(grep -Eo '^(python|openssl|trio) ' /usr/share/doc/gossipsa/copyright)
 echo "enabled:" $(find /etc/systemd/system -name 'gossipsa*' -printf '%f\\n' | sort)
 
 # As the manual says, with the authority here too.
@@ -77,10 +81,7 @@ END
 @pytest.mark.parametrize("name", systems.chosen(on_both=True))
 def test_package_is_installed_upgraded_and_purged(name: str, tmp_path: Path) -> None:
     system = systems.system(name)
-    kernel.prepare(system)
-    make = [sys.executable, "packaging/debian_package.py", "--out", str(tmp_path)]
-    made = subprocess.run(make, cwd=REPOSITORY, capture_output=True, text=True, check=False)
-    assert made.returncode == 0, made.stdout + made.stderr
+    build_package(system, tmp_path)
     for pattern, short in (("gossipsa_*.deb", "package.deb"), ("gossipsa-client_*.deb", "client.deb")):
         (package,) = tmp_path.glob(pattern)
         package.rename(tmp_path / short)
@@ -98,6 +99,8 @@ def test_package_is_installed_upgraded_and_purged(name: str, tmp_path: Path) -> 
     for line in (
         "kept over the upgrade",
         "compiled",
+        "usable by programs",
+        "licensed: openssl python trio",
         "enabled: gossipsa-ha-guard.service gossipsa.socket",
         "not removed while charon would send keys",
         "link disabled",

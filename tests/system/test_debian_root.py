@@ -15,7 +15,7 @@ from tests.lab.debian_root import (
     _resolved,
 )
 
-ROOT = DebianRoot(name="tried", suite="trixie", packages=("busybox",), has_python=False)
+ROOT = DebianRoot(name="tried", suite="trixie", packages=("busybox",))
 
 
 @pytest.fixture(autouse=True)

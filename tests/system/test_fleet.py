@@ -15,7 +15,7 @@ from gossipsa import __version__
 from tests.lab import kernel, systems
 from tests.lab.acceptance.drill import FINDINGS_FILE
 from tests.lab.acceptance.images import CHARON_SYSTEMD, gateway_image
-from tests.lab.acceptance.job import build_package
+from tests.lab.acceptance.job import HOSTS_MEMORY, build_package
 from tests.lab.debian_root import DebianRoot
 from tests.lab.scenario_job import REPOSITORY, compile_sources
 from tests.system.conftest import LAB_ENVIRONMENT_NAME
@@ -81,6 +81,7 @@ def found(tmp_path_factory):
         results=results,
         directory=REPOSITORY,
         timeout_s=2400,
+        environment={kernel.MEMORY_VARIABLE: HOSTS_MEMORY},
         system=system,
         shared=[image.path, package.parent],
         needs_own_kernel=True,

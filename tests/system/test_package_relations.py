@@ -17,7 +17,7 @@ cd "$1" && : > status
 dpkg-deb --build package gossipsa.deb > /dev/null
 options="-o Dir::State::status=$1/status"
 options="$options -o Dir::Cache::pkgcache=$1/cache -o Dir::Cache::srcpkgcache=$1/sources"
-apt-get $options --simulate --no-install-recommends install python3 nftables $2 > plan
+apt-get $options --simulate --no-install-recommends install python3 libsqlite3-0 nftables $2 > plan
 packages=$(sed -n 's/^Inst \\(\\S*\\).*/\\1/p' plan)
 apt-cache $options show --no-all-versions $packages > shown
 version=$(apt-cache $options show --no-all-versions libstrongswan | sed -n 's/^Version: //p')
@@ -37,7 +37,7 @@ def test_installation_adds_strongswan_only_where_it_is_missing(
     kernel.prepare(system)
     control = tmp_path / "package/DEBIAN/control"
     control.parent.mkdir(mode=0o755, parents=True)
-    fields = {"version": "1", "architecture": "all", "installed_kib": 1, "python": "3", "next_python": "4"}
+    fields = {"version": "1", "architecture": "all", "installed_kib": 1}
     control.write_text((REPOSITORY / "packaging/debian/control/control").read_text().format(**fields))
 
     command = system.command(["sh", "-c", SCRIPT, "sh", str(tmp_path), daemon], shared=[tmp_path])

@@ -34,7 +34,6 @@ exec chroot root env -i PATH=/usr/sbin:/usr/bin DEBIAN_FRONTEND=noninteractive s
     apt-get -qy autoremove
     test -z "$(dpkg --audit)"
     grep ^13 /etc/debian_version
-    ls /usr/lib/gossipsa/gossipsa/__pycache__/*313.pyc
     gossipsa authority init --mesh example --no-passphrase
     apt-get -qy purge gossipsa
     test ! -e /usr/lib/gossipsa
@@ -82,7 +81,7 @@ def test_the_client_keeps_its_session(found, name):
 @pytest.mark.parametrize("name", ["alpha", "beta"])
 def test_both_daemons_run_on_the_new_release(found, name):
     assert found[name]["unconfigured"] == ""
-    assert found[name]["python"] == "/usr/bin/python3.13"
+    assert found[name]["python"] == "/usr/lib/gossipsa/python/bin/python3"
     assert "strongSwan 6." in found[name]["charon"]
 
 

@@ -62,7 +62,7 @@ cd /var/cache/apt/archives && apt-get -q download nftables
 
 def gateway_image(system: System, ike_daemon: str) -> DebianRoot:
     """Return the image of a gateway that runs the given Debian package of charon, or none if `FRESH`."""
-    base = DebianRoot(name=f"{system.name}-gateway", suite=system.suite, packages=_COMMON, has_python=False)
+    base = DebianRoot(name=f"{system.name}-gateway", suite=system.suite, packages=_COMMON)
     packages, script = {
         FRESH: (("iputils-ping",), _WITHOUT_STRONGSWAN + _SCRIPT),
         UPGRADABLE: ((CHARON_SYSTEMD, "libcharon-extra-plugins", "nftables"), _WITH_NEXT_RELEASE),
@@ -71,7 +71,6 @@ def gateway_image(system: System, ike_daemon: str) -> DebianRoot:
         name=f"{system.name}-{ike_daemon}",
         suite=system.suite,
         packages=packages,
-        has_python=False,
         base=base,
         script=script,
     )

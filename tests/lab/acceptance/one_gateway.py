@@ -22,7 +22,7 @@ from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.manual import Command, Step
 from tests.lab.acceptance.network import Node, ip, shell
 from tests.lab.acceptance.one_lan import SERVICE_ADDRESS, GatewayPair, OneLan, gateway_node
-from tests.lab.acceptance.testbed import BYTECODE, Testbed
+from tests.lab.acceptance.testbed import Testbed
 from tests.lab.acceptance.traffic import Traffic
 from tests.lab.certificates import CertificateAuthority
 from tests.lab.debian_root import DebianRoot
@@ -115,7 +115,7 @@ class Conversion(Testbed):
         self._network = OneGateway()
         super().__init__(self._network, image=image, package=package, results=results)
         self._alpha, self._beta = self._gateways
-        layers = (package.with_name(BYTECODE), image)
+        layers = (image,)
         self._workstation = Gateway(_Office("workstation", ()), layers=layers, scratch=self._scratch)
         self.checks: dict[str, bool] = {}
 

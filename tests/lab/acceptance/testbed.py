@@ -14,8 +14,6 @@ from tests.lab.certificates import CertificateAuthority
 from tests.lab.kernel import SCRATCH_ENVIRONMENT_NAME
 from tests.lab.waiting import wait_until
 
-BYTECODE = "bytecode"
-"""A directory beside the package, with the files that its installation would compile."""
 PATIENCE_S = 90
 
 
@@ -35,7 +33,7 @@ class Testbed:
         self._results = results
         self._scratch = Path(os.environ[SCRATCH_ENVIRONMENT_NAME])
         self._authority = CertificateAuthority()
-        layers = (package.with_name(BYTECODE), image)
+        layers = (image,)
         self._gateways = [Gateway(node, layers=layers, scratch=self._scratch) for node in deployment.gateways]
         for gateway in self._gateways:
             shutil.copy(package, gateway.path("/root"))

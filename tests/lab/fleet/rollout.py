@@ -21,7 +21,6 @@ from tests.lab.acceptance.drill import FINDINGS_FILE
 from tests.lab.acceptance.gateway import Gateway, require_no_incidents
 from tests.lab.acceptance.network import shell
 from tests.lab.acceptance.one_lan import SERVICE_ADDRESS, GatewayPair, gateway_node
-from tests.lab.acceptance.testbed import BYTECODE
 from tests.lab.acceptance.traffic import Flow, Traffic
 from tests.lab.certificates import CertificateAuthority
 from tests.lab.kernel import SCRATCH_ENVIRONMENT_NAME
@@ -77,7 +76,7 @@ class Rollout:
         self._scratch = Path(os.environ[SCRATCH_ENVIRONMENT_NAME])
         self._package, self._upgrade = package, upgrade
         self._certificates = CertificateAuthority()
-        layers = (package.with_name(BYTECODE), image)
+        layers = (image,)
         self.hosts = [Gateway(node, layers=layers, scratch=self._scratch) for node in _NODES]
         *self._fleet, self._newcomer = self.hosts
         self._operator = Operator({host.name: host for host in self.hosts}, scratch=self._scratch)

@@ -16,17 +16,18 @@ keep /etc/passwd /etc/group /etc/nsswitch.conf /etc/alternatives /etc/ld.so.cach
 mount -t tmpfs etc /etc && cp -a "$LAB_SCRATCH"/kept/. /etc/
 mount -t tmpfs var /var && mkdir -p /var/lib /var/log
 mount -t tmpfs bin /usr/local/bin && mkdir /usr/local/bin/lab
-# The services do not see this /tmp, so a virtual environment there needs another path.
-case $PYTHON in /tmp/*)
-    mkdir /usr/local/bin/venv && mount --bind "${PYTHON%/bin/*}" /usr/local/bin/venv
-    PYTHON=/usr/local/bin/venv/bin/python
-esac
+# The services do not see /tmp or a home directory, so Python and its libraries need other paths.
+mkdir /usr/local/bin/python /usr/local/bin/libraries
+mount --bind "$("$PYTHON" -c 'import trio; print(trio.__path__[0])')/.." /usr/local/bin/libraries
+mount --bind "${PYTHON%/bin/*}" /usr/local/bin/python
+PYTHON=/usr/local/bin/python/bin/python3
+paths=/usr/local/bin/lab:/usr/local/bin/libraries
 case $check in *.py) interpreter="$PYTHON -u" ;; *) interpreter=/bin/sh ;; esac
 # With their times, so that the compiled files stay valid.
 cp -r --preserve=timestamps "$repository/gossipsa" "$repository"/tests/lab/systemd/* /usr/local/bin/lab/
 cat > /usr/local/bin/gossipsa <<END
 #!/bin/sh
-PYTHONPATH=/usr/local/bin/lab exec $PYTHON -m gossipsa "\$@"
+PYTHONPATH=$paths exec $PYTHON -m gossipsa "\$@"
 END
 chmod +x /usr/local/bin/gossipsa
 mkdir -p $units /etc/gossipsa && cp "$repository"/examples/*.service "$repository"/examples/*.socket $units
@@ -47,7 +48,7 @@ cat > $units/check.service <<END
 DefaultDependencies=no
 [Service]
 Type=oneshot
-Environment=PATH=$PATH
+Environment=PATH=$PATH PYTHONPATH=$paths
 ExecStart=$interpreter /usr/local/bin/lab/$check $gateway
 ExecStopPost=/bin/systemctl exit --force --force
 StandardOutput=file:$gateway/check.log

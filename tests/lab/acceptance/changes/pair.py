@@ -14,7 +14,6 @@ from tests.lab.acceptance.matrix.layouts import Layout
 from tests.lab.acceptance.matrix.mesh import Mesh
 from tests.lab.acceptance.network import ip
 from tests.lab.acceptance.one_lan import SERVICE_ADDRESS, GatewayPair, gateway_node
-from tests.lab.acceptance.testbed import BYTECODE
 from tests.lab.certificates import CertificateAuthority
 from tests.lab.debian_root import DebianRoot
 from tests.lab.systems import System
@@ -88,7 +87,7 @@ class ManagedPair(Mesh):
     client_type = ResolvingClient
 
     def __init__(self, *, image: Path, package: Path, results: Path) -> None:
-        self._package, self._layers = package, (package.with_name(BYTECODE), image)
+        self._package, self._layers = package, (image,)
         super().__init__(ExamplePair(), image=image, package=package, results=results)
 
     @property
