@@ -181,7 +181,7 @@ def test_finish_takes_nothing_from_a_later_holder(vpc: Vpc, run: Run) -> None:
 
 
 def test_program_names_the_interpreter_that_has_debian_s_botocore() -> None:
-    """In the container image, `python3` is that of gossipsa's virtual environment."""
+    """In the container image, `python3` is gossipsa's own."""
     assert PROGRAM.read_text().startswith("#!/usr/bin/python3\n")
 
 

@@ -26,7 +26,7 @@ NEW_PACKAGE = "new.package"
 _APT = "DEBIAN_FRONTEND=noninteractive apt-get -qy -o Dpkg::Use-Pty=0"
 _EXAMPLES = "/usr/share/doc/gossipsa/examples"
 _READY_S = 90
-_QUESTIONS = ("status", "members", "clients", "addresses", "history", "metrics", "rehearse", "doctor")
+_QUESTIONS = ("status", "members", "clients", "addresses", "history", "metrics", "verify", "doctor")
 _PROGRAMS = {
     "autoremove": f"apt-mark auto python3 && {_APT} autoremove",
     "autoremove without gossipsa": "apt-get --simulate autoremove gossipsa | grep '^Remv python3 '",

@@ -16,7 +16,7 @@ keep /etc/passwd /etc/group /etc/nsswitch.conf /etc/alternatives /etc/ld.so.cach
 mount -t tmpfs etc /etc && cp -a "$LAB_SCRATCH"/kept/. /etc/
 mount -t tmpfs var /var && mkdir -p /var/lib /var/log
 mount -t tmpfs bin /usr/local/bin && mkdir /usr/local/bin/lab
-# The services do not see /tmp or a home directory, so Python and its libraries need other paths.
+# The services may not see /tmp or a home directory, so Python and its libraries need other paths.
 mkdir /usr/local/bin/python /usr/local/bin/libraries
 mount --bind "$("$PYTHON" -c 'import trio; print(trio.__path__[0])')/.." /usr/local/bin/libraries
 mount --bind "${PYTHON%/bin/*}" /usr/local/bin/python
