@@ -167,7 +167,7 @@ def _write_documents(root: Path, package: str, version: str) -> None:
     docs = root / "usr/share/doc" / package
     docs.mkdir(exist_ok=True)
     (docs / "copyright").write_text(copyright_text(root))
-    (docs / "changelog.Debian.gz").write_bytes(gzip.compress(changelog(version).encode(), mtime=0))
+    (docs / "changelog.Debian.gz").write_bytes(gzip.compress(changelog(version).encode(), 9, mtime=0))
     (root / OVERRIDES).mkdir(parents=True, exist_ok=True)
     shutil.copyfile(SKELETON / f"{package}.lintian-overrides", root / OVERRIDES / package)
 
@@ -176,7 +176,7 @@ def _write_manual(root: Path) -> None:
     for name, text in manual_pages().items():
         file = root / f"usr/share/man/man{name.rpartition('.')[2]}/{name}.gz"
         file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_bytes(gzip.compress(text.encode(), mtime=0))
+        file.write_bytes(gzip.compress(text.encode(), 9, mtime=0))
     for name, text in completions().items():
         file = root / name
         file.parent.mkdir(parents=True)

@@ -33,7 +33,17 @@ _SHARED_LIBRARIES = {
 }
 """By conda package. libc, libgcc_s and libsqlite3 come from the host: on arm64, conda's SQLite needs ICU."""
 _LEFT_OUT = shutil.ignore_patterns(
-    *("__pycache__", "site-packages", "config-3.*", "test", "_test*", "_ctypes_test*", "_xxtest*", "xx*"),
+    *(
+        "__pycache__",
+        "site-packages",
+        "config-3.*",
+        "fetch_macholib*",
+        "test",
+        "_test*",
+        "_ctypes_test*",
+        "_xxtest*",
+        "xx*",
+    ),
     *(
         "idlelib",
         "tkinter",
@@ -117,7 +127,7 @@ def _copy_interpreter(prefix: Path, home: Path) -> None:
             licenses, home / f"licenses/{package}-{record['version']}", copy_function=shutil.copyfile
         )
     # The host's package manager keeps these up to date.
-    for link, target in (("ssl/certs", "/etc/ssl/certs"), ("share/zoneinfo", "/usr/share/zoneinfo")):
+    for link, target in (("ssl/certs", "/etc/ssl/certs"), ("share/zoneinfo", "../../../../share/zoneinfo")):
         (home / link).parent.mkdir()
         (home / link).symlink_to(target)
 

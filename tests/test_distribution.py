@@ -127,7 +127,7 @@ def test_demo_runs_from_the_wheel_without_a_checkout(wheel: Path, tmp_path: Path
 )
 def test_debian_packages_pass_lintian(tmp_path: Path) -> None:
     build = [sys.executable, str(REPOSITORY / "packaging/debian_package.py"), "--out", str(tmp_path)]
-    subprocess.run([*build, "--architecture=all"], check=True)
+    subprocess.run([*build, "--release", "--architecture=all"], check=True)
     packages = sorted(tmp_path.glob("*.deb"))
     assert len(packages) == 2 * 2
     command = ["lintian", "--fail-on", "error,warning", *packages]
