@@ -16,7 +16,7 @@ from tests.lab.waiting import wait_until
 from tests.manual.test_deployment_pages import final_files
 
 _REPOSITORY = Path(__file__).parents[2]
-_BIRD_3 = DebianRoot(name="bird3", suite="trixie", packages=("bird3", "iproute2"), has_python=False)
+_BIRD_3 = DebianRoot(name="bird3", suite="trixie", packages=("bird3", "iproute2"))
 CONFIGURATIONS = {
     **{
         f"{page.stem}-{number}": text
