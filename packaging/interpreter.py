@@ -14,7 +14,7 @@ import rattler
 PINS = Path(__file__).with_name("interpreter.txt")
 VERSION = (PINS.parents[1] / ".python-version").read_text().strip()
 _HEADER = "# CPython and its libraries. `make pins` upgrades them.\n"
-_CHANNEL = "https://conda.anaconda.org/conda-forge/"
+_CHANNEL = rattler.Channel("conda-forge").base_url
 _SUBDIRS = {"x86_64": "linux-64", "aarch64": "linux-aarch64"}
 _OLDEST_HOST = {"__glibc": "2.34", "__unix": "0"}
 
