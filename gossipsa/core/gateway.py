@@ -28,7 +28,7 @@ from gossipsa.core.mesh.renewed_identities import PassIdentities, RenewedIdentit
 from gossipsa.core.mesh.trust_keeper import TrustKeeper
 from gossipsa.core.model import inputs
 from gossipsa.core.model.batches import batched
-from gossipsa.core.model.effects import OPTIONAL_EFFECTS, Effect, HeardFromGateway, Report, SendDatagram
+from gossipsa.core.model.effects import Effect, HeardFromGateway, Report, SendDatagram
 from gossipsa.core.model.inputs import (
     FaultsFound,
     IdentitiesGiven,
@@ -70,9 +70,8 @@ class Gateway:
         called_owners: the owners whose clients the previous instance redirected, as it saved them with
             `RememberCalledOwners`.
         driver_facts: what the status must show beyond the inputs.
-        optional_effects: the members of `effects.OPTIONAL_EFFECTS` that the driver handles.
-        is_hybrid: add ML-KEM to mesh handshakes. Every driver with real keys should set it. The bytes of mesh
-            packets are then not reproducible, because encapsulation draws from OpenSSL's generator.
+        is_hybrid: add ML-KEM to mesh handshakes. Only a simulator should turn it off, to get reproducible
+            mesh packets: encapsulation draws from OpenSSL's generator.
 
     Attributes:
         inspection: answers operators' queries, without affecting the gateway.
@@ -92,13 +91,12 @@ class Gateway:
         remembered: tuple[Endpoint, ...] = (),
         called_owners: tuple[GatewayInstance, ...] = (),
         driver_facts: DriverFacts | None = None,
-        optional_effects: frozenset[type[Effect]] = frozenset(),
-        is_hybrid: bool = False,
+        is_hybrid: bool = True,
     ) -> None:
         self._settings = settings
         self._keyring = keyring
         me = GatewayInstance(keyring.name, boot)
-        self._outbox = Outbox(ignored=OPTIONAL_EFFECTS - optional_effects)
+        self._outbox = Outbox()
         self._counts: Counter[str] = Counter()
         self._own_metadata = OwnMetadata(settings)
         self._drain_state = Drain(absence_ns=settings.takeover.ike_daemon_absence_ns)

@@ -16,7 +16,6 @@ from typing import IO, Any, ClassVar, Protocol
 import msgspec
 
 from gossipsa.core.gateway import Gateway
-from gossipsa.core.model.effects import OPTIONAL_EFFECTS
 from gossipsa.core.model.settings import (
     AddressSettings,
     GatewaySettings,
@@ -567,7 +566,7 @@ class Cluster:
             entropy=host.random_stream("entropy", host.boots).randbytes,
             remembered=host.members,
             called_owners=host.called_owners,
-            optional_effects=OPTIONAL_EFFECTS,
+            is_hybrid=False,
         )
         driver = self._make_driver(host, boot=host.boots)
         process = Process(

@@ -152,9 +152,6 @@ class Driver:
             case effects.NoteClientNetworks() | effects.RecheckLinks() | effects.AttachmentChanged():
                 # Simulated hosts have no default route, no late link events and no applications.
                 pass
-            case effects.StartForwarding():
-                # Only a 0.3.0 core asks this, and it may fail silently. Activation starts the traffic.
-                pass
             case effects.AddressEffect():
                 self.host.change_address(effect, self.process)
             case _:

@@ -137,7 +137,7 @@ class WithFlows:
     """A core whose driver reports two flows for its first client, and keeps a table like a kernel."""
 
     def __init__(self, **arguments: Any) -> None:
-        self.core = Gateway(**arguments | {"optional_effects": frozenset({WriteFlows, DeleteFlows})})
+        self.core = Gateway(**arguments)
         self._addresses = arguments["settings"].addresses
         self.kernel: set[Flow] = set()
         self.at_activation: list[int] = []

@@ -174,6 +174,7 @@ class Rig:
             boot=OWN_BOOT,
             random=random,
             entropy=random.randbytes,
+            is_hybrid=False,
         )
         self._by_endpoint = {endpoint_of(name): name for name in others}
         self.feed(inputs.Started())

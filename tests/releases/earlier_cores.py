@@ -52,9 +52,7 @@ class LatestCore:
         )
         effects = importlib.import_module(f"{THEIRS}.core.model.effects")
         arguments = {
-            _field_name("Gateway", name, THEIRS): translated(value, THEIRS)
-            for name, value in rest.items()
-            if name != "optional_effects"
+            _field_name("Gateway", name, THEIRS): translated(value, THEIRS) for name, value in rest.items()
         }
         (gateway,) = classes_named("Gateway", THEIRS, below="core")
         self._core = gateway(

@@ -14,8 +14,8 @@ _ANNOUNCED = {
     "gossipsa.core.model.effects:OPTIONAL_EFFECTS is gone",
     "gossipsa.core.model.effects:StartForwarding is gone",
     "gossipsa.core.model.effects:FreezeIke: parameter hidden is gone",
+    "gossipsa.core.model.effects:FreezeIke: parameter awaits_reports has lost its position",
     "gossipsa.core.model.inputs:ForwardingStarted is gone",
-    "gossipsa.core.model.settings:GatewaySettings: parameter shares_lanes is gone",
 }
 """The breaks that the changelog lists. Empty it after a release."""
 

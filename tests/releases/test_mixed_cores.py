@@ -22,7 +22,7 @@ from tests.authorities import old_trust_list
 from tests.releases.earlier_cores import OURS, THEIRS, classes_named, counterpart, latest_on, shared_fields
 from tests.releases.simulated_upgrade import upgrade
 
-DELETED = {"StartForwarding", "ForwardingStarted"}
+DELETED = {"StartForwarding", "ForwardingStarted", "FreezeIke.hidden"}
 """The classes and fields of the release's interface that today's core has no use for."""
 
 

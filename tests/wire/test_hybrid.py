@@ -1,7 +1,6 @@
 """Sessions between current gateways use ML-KEM, whichever packets the network loses or reorders."""
 
 import contextlib
-from functools import partial
 from itertools import permutations
 from random import Random
 
@@ -108,13 +107,15 @@ def test_library_without_ml_kem_is_not_reported_as_post_quantum(pair, monkeypatc
 
 @pytest.mark.parametrize("seed", [100, *(pytest.param(each, marks=pytest.mark.long) for each in range(10))])
 def test_random_faults(seed):
-    outcome = run_schedule(draw_schedule(seed), seed, make_core=partial(Gateway, is_hybrid=True))
+    outcome = run_schedule(
+        draw_schedule(seed), seed, make_core=lambda **arguments: Gateway(**arguments | {"is_hybrid": True})
+    )
     assert outcome.violation is None, outcome.violation
 
 
 def test_gateway_without_ml_kem_joins_and_doctor_names_it():
     def make_core(**arguments):
-        return Gateway(**arguments, is_hybrid=arguments["keyring"].name != "g2")
+        return Gateway(**arguments | {"is_hybrid": arguments["keyring"].name != "g2"})
 
     outcome = run_schedule(parse_schedule("g3 c2; 500 crash g1 +3000"), 2, make_core=make_core)
     assert outcome.violation is None, outcome.violation

@@ -16,10 +16,7 @@ This page lists the Python names that are meant for other programs. Their docstr
 the details: for example, run `python -m pydoc gossipsa.api`.
 
 - Later versions may add names, fields and optional parameters.
-- A name or module that starts with `_` is private, and may change in any version.
-- All other names are internal, and only this page adds to the API. Those of versions up to 0.6.0
-  [keep working](../internals/architecture.md#compatibility-with-earlier-releases), but gossipsa may no longer
-  use them itself.
+- All other names are internal, and may change in any version.
 """
 _EVERYTHING: tuple[str, ...] = ()
 _SECTIONS = {
@@ -52,7 +49,6 @@ _SECTIONS = {
         },
     ),
 }
-_PUBLIC_PATHS = {"backends.kernel.xfrm.preload": "backends.kernel.xfrm.preload"}
 _WITH_METHODS = ("AdminClient", "Gateway")
 
 
@@ -64,7 +60,7 @@ def python_page() -> Iterator[str]:
         yield f"## {title}"
         yield text
         for path, names in modules.items():
-            yield f"### `gossipsa.{_PUBLIC_PATHS.get(path, path)}`"
+            yield f"### `gossipsa.{path}`"
             yield table(("Name", "Description"), _rows(f"gossipsa.{path}", names))
 
 

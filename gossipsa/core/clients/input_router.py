@@ -109,8 +109,6 @@ class InputRouter:
                 parts.arming.possible(lost)
             case inputs.ClientInstalled(client=client, epoch=epoch):
                 parts.coordinator.installed(client, epoch, now_ns=now_ns)
-            case inputs.ForwardingStarted(client=client, epoch=epoch):
-                parts.coordinator.forwarding_started(client, epoch)
             case inputs.ClientActivated(client=client, epoch=epoch):
                 parts.coordinator.activated(client, epoch, now_ns=now_ns)
                 if (ours := parts.cases.ours(client)) is not None:

@@ -128,7 +128,7 @@ class Parts:
             outbox=outbox,
         )
         self.redirected_owners = RedirectedOwners(outbox=outbox, earlier=called_owners)
-        self.freezes = Freezes(replicator, outbox, self.ike_daemon)
+        self.freezes = Freezes(replicator, outbox, self.ike_daemon, can_freeze=settings.can_freeze_ike)
         departures = DepartureTable()
         self.moving_clients = MovingClients(
             contexts=self.cases, store=store, replicator=replicator, departures=departures

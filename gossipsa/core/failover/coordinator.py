@@ -444,10 +444,6 @@ class Coordinator(FailoverComponent):
                 context.installed.is_late = False
             self.takeovers.installed(context, now_ns=now_ns)
 
-    def forwarding_started(self, client: ClientId, epoch: Epoch) -> None:
-        if (context := self._in_flight(client, epoch)) is not None:
-            self._outbox.report("client-forwarding", client=client, gateway=context.attempt.owner)
-
     def activated(self, client: ClientId, epoch: Epoch, *, now_ns: int) -> None:
         if (context := self._in_flight(client, epoch)) is not None:
             self._contexts.fire(context, Event.ACTIVATED, now_ns=now_ns)

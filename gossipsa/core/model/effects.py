@@ -119,8 +119,6 @@ class FreezeIke(Effect, frozen=True):
     number: int
     frozen: tuple[tuple[IkeSpis | IpAddress, int], ...]
     """Each with its remaining time in nanoseconds."""
-    hidden: tuple[tuple[IpAddress, int], ...] = ()
-    """Always empty: a parameter of the released constructor."""
     awaits_reports: bool = False
     """Answer only after passing on all that the IKE daemon had reported when the filter took effect."""
 
@@ -158,19 +156,6 @@ class InstallClient(Effect, frozen=True):
     imports_first: bool = False
     """True in a switchover. The owner still serves the client, so there is time for the IKE daemon's import,
     after which the session no longer depends on this process."""
-
-
-class StartForwarding(Effect, frozen=True):
-    """Add the routes of an installed client and unblock its outbound traffic, ahead of `ActivateClient`.
-
-    Answered by `ForwardingStarted` if it succeeds. The core no longer emits it: see `ForwardArmed`.
-    """
-
-    client: ClientId
-    epoch: Epoch
-    state: ClientState
-    route_offset: int = 0
-    """As in `ActivateClient`."""
 
 
 class ArmedClient(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -550,22 +535,3 @@ class Report(Effect, frozen=True):
     client: ClientId | None = None
     detail: str = ""
     count: int = 1
-
-
-OPTIONAL_EFFECTS: frozenset[type[Effect]] = frozenset(
-    {
-        ArmClients,
-        AttachmentChanged,
-        DeleteFlows,
-        DisarmClients,
-        ForwardArmed,
-        FreezeIke,
-        NoteClientNetworks,
-        OwnedClientChanged,
-        PatchWindows,
-        ProveAddress,
-        RecheckLinks,
-        WriteFlows,
-    }
-)
-"""Effects added after version 0.2.0. A driver gets them only if it asks: an older one rejects them."""

@@ -238,13 +238,6 @@ class ClientInstalled(Input, frozen=True):
     epoch: Epoch
 
 
-class ForwardingStarted(Input, frozen=True):
-    """`StartForwarding` is done: the client's traffic flows."""
-
-    client: ClientId
-    epoch: Epoch
-
-
 class ArmingPossible(Input, frozen=True):
     """The driver can arm clients. It repeats this when it may be able to arm those that it has refused."""
 

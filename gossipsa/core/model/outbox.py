@@ -77,12 +77,9 @@ class Outbox(msgspec.Struct):
 
     effects: list[Effect] = msgspec.field(default_factory=list)
     messages: list[tuple[GatewayName, StateMessage]] = msgspec.field(default_factory=list)
-    ignored: frozenset[type[Effect]] = frozenset()
-    """Kinds of effects that the driver does not handle."""
 
     def do(self, effect: Effect) -> None:
-        if type(effect) not in self.ignored:
-            self.effects.append(effect)
+        self.effects.append(effect)
 
     def send(self, to: GatewayName, message: StateMessage) -> None:
         self.messages.append((to, message))

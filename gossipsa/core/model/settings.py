@@ -276,6 +276,8 @@ class GatewaySettings(msgspec.Struct, frozen=True, kw_only=True):
     replication: ReplicationSettings = ReplicationSettings()
     takeover: TakeoverSettings = TakeoverSettings()
     addresses: AddressSettings = AddressSettings()
+    can_freeze_ike: bool = True
+    """False for a driver that cannot carry out `FreezeIke`. A switchover then does not hold back rekeys."""
     shares_lanes: bool = True
     """Not in the configuration file. The simulator turns it off to make lanes scarce."""
 

@@ -62,8 +62,6 @@ class LinkedCores:
         addresses: the service address settings of those gateways that have any.
     """
 
-    optional_effects: frozenset[type[Effect]] = frozenset()
-
     def __init__(
         self,
         names: tuple[str, ...],
@@ -167,6 +165,7 @@ class LinkedCores:
                 mesh_endpoint=own,
                 seeds=tuple(self._endpoints.values()),
                 swim=SwimSettings(),
+                can_freeze_ike=False,
                 addresses=self._addresses.get(name, AddressSettings()),
             ),
             keyring=Keyring(
@@ -178,5 +177,5 @@ class LinkedCores:
             boot=BootId(hashlib.blake2b(name.encode(), digest_size=16).digest()),
             random=self._random,
             entropy=self._random.randbytes,
-            optional_effects=self.optional_effects,
+            is_hybrid=False,
         )

@@ -89,8 +89,7 @@ class WithApplication:
     """A core whose driver attaches a value to each new client, and mirrors the owned clients."""
 
     def __init__(self, **arguments: Any) -> None:
-        optional = frozenset({OwnedClientChanged, AttachmentChanged})
-        self.core = Gateway(**arguments | {"optional_effects": optional})
+        self.core = Gateway(**arguments)
         self.mirror: dict[ClientId, ClientRecord] = {}
         self.changes: list[OwnedClientChanged] = []
         self.answers: list[AttachmentChanged] = []

@@ -25,10 +25,6 @@ ADDRESS = IPv4Address("10.0.1.1")
 class ArmedMesh(LinkedCores):
     """`method` is "lan", "route" or "redirect". Only OWNER has clients."""
 
-    optional_effects = frozenset(
-        {do.ArmClients, do.DisarmClients, do.PatchWindows, do.ForwardArmed, do.ProveAddress}
-    )
-
     def __init__(self, method, clients):
         takes = (ip_network("10.0.1.0/24"),)
         addresses = {name: AddressSettings(own=(ADDRESS,) * (name == OWNER), takes=takes) for name in NAMES}

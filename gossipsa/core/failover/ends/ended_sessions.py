@@ -63,7 +63,6 @@ class EndedSessions(FailoverComponent):
         super().__init__(shared)
         self._ends = shared.ended
         self._takeovers, self._conflicts, self._farewells = takeovers, conflicts, farewells
-        self._has_effects = False
         self._unchecked: dict[ClientId, None] = {}
         self._terminating: Timers[ClientId] = Timers()
         self._untold: dict[GatewayName, list[SessionEnd]] = {}
@@ -89,7 +88,6 @@ class EndedSessions(FailoverComponent):
     # The local IKE daemon and the operator
 
     def restore(self, stored: tuple[SessionEnd, ...]) -> None:
-        self._has_effects = True
         self._ends.restore(stored)
         for client in (*self._store.clients(), *self._replicator.clients()):
             self.check(client)
@@ -425,7 +423,7 @@ class EndedSessions(FailoverComponent):
             name, clients = self._dated_untold.popitem()
             for some in in_parts(self._terminations.dated_ends(clients, now_ns)):
                 self._outbox.send(name, EndSessions(ends=(), dated=some))
-        if (unsaved := self._ends.take_unsaved()) is not None and self._has_effects:
+        if (unsaved := self._ends.take_unsaved()) is not None:
             self._outbox.do(unsaved)
 
     def _end_twins(self) -> None:
@@ -465,7 +463,7 @@ class EndedSessions(FailoverComponent):
 
     def _terminate(self, context: ClientContext, *, is_overdue: bool, now_ns: int) -> None:
         client = context.client
-        can_ask = self._has_effects and self._ike_daemon.is_running and not self._contexts.is_lacking(client)
+        can_ask = self._ike_daemon.is_running and not self._contexts.is_lacking(client)
         if context.state is State.ACTIVATING or (can_ask and not is_overdue):
             self._terminating.set(client, now_ns + _TERMINATION_NS)
             if can_ask:

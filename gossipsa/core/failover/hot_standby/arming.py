@@ -139,7 +139,7 @@ class Arming(FailoverComponent):
     # The driver's inputs
 
     def possible(self, lost: Iterable[ClientId]) -> None:
-        if not self._is_possible and ArmClients not in self._outbox.ignored:
+        if not self._is_possible:
             self._is_possible = True
             self._refused = dict.fromkeys(self._store.clients())
         # The refusals of an unanswered order may predate this input.

@@ -69,7 +69,10 @@ class _Freeze(msgspec.Struct):
 class Freezes:
     """The frozen clients and addresses. A move polls `client` or `address` until it may start."""
 
-    def __init__(self, replicator: Replicator, outbox: Outbox, ike_daemon: IkeDaemon) -> None:
+    def __init__(
+        self, replicator: Replicator, outbox: Outbox, ike_daemon: IkeDaemon, *, can_freeze: bool
+    ) -> None:
+        self._can_freeze = can_freeze
         self._ike_daemon = ike_daemon
         self._behind_until_ns = 0
         self._replicator = replicator
@@ -85,7 +88,7 @@ class Freezes:
 
     def client(self, context: ClientContext, *, now_ns: int) -> Readiness:
         """Freeze a client as soon as it is idle. The freeze ends with its switchover."""
-        if FreezeIke in self._outbox.ignored:
+        if not self._can_freeze:
             return Readiness.UNFROZEN
         may_wait = not self.is_urgent and now_ns < context.handover.switchover.began_ns + CLIENT_WAIT_NS
         if may_wait and not self.exchanges.is_idle(context.record, now_ns=now_ns):
@@ -110,7 +113,7 @@ class Freezes:
 
     def address(self, address: IpAddress, target: GatewayInstance, *, now_ns: int) -> bool:
         """Stop the clients of a service address. Return True once it can move."""
-        if FreezeIke in self._outbox.ignored or self.is_urgent:
+        if not self._can_freeze or self.is_urgent:
             return True
         return self.stops.advance(address, target, now_ns=now_ns)
 

@@ -242,13 +242,12 @@ def test_stored_ends_apply_to_the_records_that_came_first():
     assert not gateway.ended_sessions.is_terminating(CLIENT)
 
 
-@pytest.mark.parametrize("obstacle", ["no answer", "no charon", "not imported", "released driver"])
+@pytest.mark.parametrize("obstacle", ["no answer", "no charon", "not imported"])
 def test_session_ends_without_charon_if_need_be(obstacle):
     gateway, removed = OneGateway(), []
     gateway.ownership_changes.deleted = removed.append
     context = gateway.own()
-    if obstacle != "released driver":
-        gateway.ended_sessions.restore(())
+    gateway.ended_sessions.restore(())
     if obstacle == "no charon":
         gateway.ike_daemon.stopped()
     elif obstacle == "not imported":
@@ -260,7 +259,7 @@ def test_session_ends_without_charon_if_need_be(obstacle):
     gateway.ended_sessions.tick(now_ns=NOW + S)
     assert [each.client for each in gateway.done(RemoveClient)] == removed == [CLIENT]
     assert [each.event for each in gateway.done(Report)] == ["client-gone"]
-    assert bool(gateway.done(RememberEnds)) == (obstacle != "released driver")
+    assert gateway.done(RememberEnds)
 
 
 def test_activation_finishes_before_the_session_ends(gateway):
