@@ -20,6 +20,8 @@ class Code(StrEnum):
     DROPPED_BY_ALL = "dropped-by-all"
     """The firewalls of all gateways drop the same packets of a drill, so a move changes nothing."""
     NO_HA_PLUGIN = "no-ha-plugin"
+    JOINING = "joining"
+    """`gossipsa setup` has yet to restart the charon of a gateway that has joined."""
     CONNTRACK_FULL = "conntrack-full"
     NO_STOP_HOOK = "no-stop-hook"
     NOTIFY_PROGRAM = "notify-program"

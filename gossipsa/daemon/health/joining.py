@@ -10,13 +10,11 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from gossipsa.daemon.finding_codes import Code
 from gossipsa.daemon.health.conditions import Condition, Reason
 from gossipsa.daemon.health.gateway_reasons import reachable_peers
 from gossipsa.examination import Check
 from gossipsa.status import GatewayStatus
-
-JOINING_CODE = "joining"
-"""The code of the finding with which a gateway reports it."""
 
 
 def allow_for_joining(reasons: Sequence[Reason], status: GatewayStatus) -> Iterator[Reason]:
@@ -33,9 +31,9 @@ def allow_for_joining(reasons: Sequence[Reason], status: GatewayStatus) -> Itera
 def _joining(reasons: Sequence[Reason], status: GatewayStatus) -> set[str]:
     """The joining gateways that hold no address. Empty unless this gateway has another standby that works."""
     faulty = {name for each in reasons if each.condition is Condition.GATEWAY_FAULT for name in each.gateways}
-    joining = {name for each in reasons if each.code == JOINING_CODE for name in each.gateways}
+    joining = {name for each in reasons if each.code == Code.JOINING for name in each.gateways}
     # `gossipsa doctor` has no reasons from the statuses' findings and faults.
-    joining |= {each.gateway for each in status.faults if each.code == JOINING_CODE}
+    joining |= {each.gateway for each in status.faults if each.code == Code.JOINING}
     if all(each.draining or each.name in faulty | joining for each in reachable_peers(status)):
         return set()
     return joining - {status.name, *(each.holder for each in status.addresses)}

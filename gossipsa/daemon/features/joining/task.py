@@ -9,7 +9,6 @@ from gossipsa.backends.strongswan.files.configuration_file import read_settings
 from gossipsa.core.model.inputs import FaultsFound, IkeDaemonStarted
 from gossipsa.daemon.features.task import Daemon, Task
 from gossipsa.daemon.finding_codes import Code
-from gossipsa.daemon.health.joining import JOINING_CODE
 from gossipsa.examination import Check, problem
 from gossipsa.status import GatewayStatus
 
@@ -17,7 +16,7 @@ _JOINING = problem(
     Check.CHARON,
     "is being set up: no client can fail over to it before charon restarts with gossipsa's settings",
     "let `gossipsa setup` finish there, or run it again",
-    code=JOINING_CODE,
+    code=Code.JOINING,
 )
 
 
