@@ -576,7 +576,7 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     address_clashes: tuple[str, ...] = ()
     """Virtual IPs that a client of this gateway currently shares with another client; at most 64."""
     address: str = ""
-    """The address and port at which other gateways reach this gateway. Empty before version 0.3.0."""
+    """The address and port at which other gateways reach this gateway."""
     tracked: tuple[TrackStatus, ...] = ()
     """The checks of `[track]`."""
     drills: tuple[DrillResult, ...] = ()
@@ -587,7 +587,7 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     pools: tuple[PoolStatus, ...] = ()
     """charon's pools of more than one virtual IP."""
     drift: DriftStatus | None = None
-    """Whether the gateways are in step. None without charon, and before version 0.5.0."""
+    """Whether the gateways are in step. None without charon."""
     unconfirmed: int = 0
     """Clients that have left this gateway in the current drain, and that no other gateway's charon is known
     to have yet."""

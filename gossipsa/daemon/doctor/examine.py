@@ -11,6 +11,7 @@ import trio
 from msgspec.structs import replace
 
 from gossipsa.backends.ha_guard.protection import inspect_protection
+from gossipsa.backends.kernel.host_addresses import source_address_for
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.files.charon_configuration import Source
 from gossipsa.backends.strongswan.files.configuration_file import is_enabled
@@ -29,7 +30,7 @@ from gossipsa.daemon.doctor.frr import check_frr
 from gossipsa.daemon.doctor.host_checks import check_charon_on_host, check_ha_link, check_host, ike_ports
 from gossipsa.daemon.doctor.host_facts import HostFacts, read_host
 from gossipsa.daemon.doctor.input_checks import closed_ports, doubtful_ports
-from gossipsa.daemon.doctor.interfaces import source_address_for, without_route
+from gossipsa.daemon.doctor.interfaces import without_route
 from gossipsa.daemon.doctor.keepalived import find_keepalived
 from gossipsa.daemon.doctor.keepalived_checks import check_keepalived
 from gossipsa.daemon.doctor.login_checks import authority_key_of, authority_of

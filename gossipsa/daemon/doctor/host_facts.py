@@ -14,18 +14,14 @@ from pathlib import Path
 
 import trio
 
+from gossipsa.backends.kernel.host_addresses import source_address_for
 from gossipsa.backends.kernel.xfrm.codec.offload_modules import has_segmentation
 from gossipsa.backends.kernel.xfrm.preload import preload_ciphers
 from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import TunnelInterface, dump_tunnel_interfaces
 from gossipsa.backends.netlink.framing import NETLINK_ROUTE
 from gossipsa.backends.netlink.sockets import RequestSocket
 from gossipsa.config_files.input_files import path_exists
-from gossipsa.daemon.doctor.interfaces import (
-    InterfaceAddress,
-    mtu_of,
-    read_interface_addresses,
-    source_address_for,
-)
+from gossipsa.daemon.doctor.interfaces import InterfaceAddress, mtu_of, read_interface_addresses
 from gossipsa.errors import KernelError
 from gossipsa.examination import Check, NotChecked, not_checked
 from gossipsa.identifiers import Endpoint, IpAddress

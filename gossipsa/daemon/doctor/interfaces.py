@@ -13,7 +13,6 @@ from pathlib import Path
 import trio
 
 from gossipsa.backends.kernel.host_addresses import read_host_addresses
-from gossipsa.backends.kernel.host_addresses import source_address_for as source_address_for  # noqa: PLC0414
 from gossipsa.backends.netlink.framing import NETLINK_ROUTE, NetlinkRefusal
 from gossipsa.backends.netlink.routes import decode_next_hop, encode_lookup
 from gossipsa.backends.netlink.sockets import RequestSocket
