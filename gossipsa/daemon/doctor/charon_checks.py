@@ -75,8 +75,8 @@ def check_known_crash(charon: CharonFacts) -> Iterator[Finding]:
     if _release(charon.version) == _CRASHES_ON_HALF_OPEN:
         yield warning(
             Check.CHARON,
-            "strongSwan 6.0.1 can crash if a client starts to connect at the moment of a takeover. "
-            "gossipsa makes that rare, but cannot rule it out",
+            "strongSwan 6.0.1 can crash if the gateway itself starts to connect at the moment of a takeover, "
+            "or if it starts with `ha` pools while gossipsa is down",
             f"install strongSwan 6.0.2 or later when you can. Until then, keep {_HA}.segment_count at 16",
         )
 
