@@ -187,7 +187,7 @@ end:
     :: d_step { step == unblocking -> is_blocked = 0; step = activating }
     :: d_step { step == activating -> is_active = has_client; step = serving }
 
-    /* hand_over.py: after a direct installation, or after charon has restarted */
+    /* imports.py: after a direct installation, or after charon has restarted */
     :: d_step {
         step == serving && !has_client ->
 #ifndef WITHOUT_BLOCK

@@ -13,7 +13,7 @@ There are eight packages. Each imports only packages further down this list.
 
 Beside them:
 
-- What programs see: `api`, and the schemas `status`, `examination` and `client_events`.
+- What programs see: `api`, and the schemas `status`, `findings` and `client_events`.
 - What operators supply: `config_files` (settings), `key_files` and `file_kinds`.
 - What all packages share: `identifiers`, `errors` and `plain_text`.
 

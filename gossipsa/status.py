@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import msgspec
 
-from gossipsa.examination import Check, Finding, NotChecked, counted, named
+from gossipsa.findings import Check, Finding, NotChecked, counted, named
 
 
 class AddressStatus(msgspec.Struct, frozen=True, kw_only=True):

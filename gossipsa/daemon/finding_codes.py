@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from gossipsa.examination import NOT_CHECKED_CODE, Finding
+from gossipsa.findings import NOT_CHECKED_CODE, Finding
 
 
 class Code(StrEnum):

@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from gossipsa import client_events, examination, status
+from gossipsa import client_events, findings, status
 from gossipsa.agent.report import ConnectionReport
 from gossipsa.cli.inspect.found_client import FoundClient, PastEvent
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
@@ -88,8 +88,8 @@ OBJECTS: dict[type, str] = {
     status.Failover: "Failover",
     status.PoolStatus: "Pool",
     status.TakeoverProgress: "Takeover progress",
-    examination.Finding: "Finding",
-    examination.NotChecked: "Skipped check",
+    findings.Finding: "Finding",
+    findings.NotChecked: "Skipped check",
     json_outputs.Sample: "Metric sample",
     json_outputs.RevokedName: "Revoked name",
     json_outputs.IssuedIdentity: "Issued identity",
@@ -113,10 +113,10 @@ ADMIN_OBJECTS: dict[type, str] = {
     status.ClientExplanation: "Client report",
     Events: "Event list",
     status.Happening: "Event",
-    examination.Examination: "Examination",
-    examination.GatewayDigest: "Gateway settings",
-    examination.ConnectionDigest: "Connection settings",
-    examination.RouteDigest: "Route",
+    findings.Examination: "Examination",
+    findings.GatewayDigest: "Gateway settings",
+    findings.ConnectionDigest: "Connection settings",
+    findings.RouteDigest: "Route",
     status.Unserved: "Unserved clients",
     status.UnservedClient: "Unserved client",
     TakeoversAnswer: "Takeover list",
@@ -211,7 +211,7 @@ def _values() -> Iterator[str]:
     yield table(("Reason", "Applies to"), rows)
     yield "### Checks"
     yield (
-        f"The checks of `gossipsa doctor` are {code_list(each.value for each in examination.Check)}. "
+        f"The checks of `gossipsa doctor` are {code_list(each.value for each in findings.Check)}. "
         "[Checks](../internals/checks.md) says what each one covers."
     )
 
@@ -250,7 +250,7 @@ def _type(hint: Any) -> str:
     if hint in _PLAIN_TYPES:
         return _PLAIN_TYPES[hint]
     if issubclass(hint, Enum):
-        links = {Condition: "[condition](#health-conditions)", examination.Check: "[check](#checks)"}
+        links = {Condition: "[condition](#health-conditions)", findings.Check: "[check](#checks)"}
         return links.get(hint) or f"one of {code_list(each.value for each in hint)}"
     if hint not in _TITLES:
         raise UndocumentedError(f"{hint.__name__} occurs in JSON, so it needs a heading in OBJECTS")

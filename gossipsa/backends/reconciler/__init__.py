@@ -3,7 +3,7 @@
 Each client has one `entry`, with a goal and a phase. `orders` turns the core's effects into goals, `plan`
 names the next safe step, and `loop` runs the steps in batches. `reconciler` is the driver's interface.
 
-- Steps: `arrival`, `hand_over`, `removal`, `requests` and `repair`.
+- Steps: `arrival`, `imports`, `removal`, `requests` and `repair`.
 - The hot standby: `arming`, and the step `sending`.
 - What the steps share: `host`, `table`, `calls`, `blocks`, `routes`, `lingering` and `obstacles`.
 - A client's kernel objects: `client_parts`, `traffic`, `scopes`, `served` and `shared_use`.

@@ -19,7 +19,7 @@ from itertools import count, islice
 
 from gossipsa.backends.reconciler import (
     arrival,
-    hand_over,
+    imports,
     live_sas,
     liveness_checks,
     orders,
@@ -47,7 +47,7 @@ from gossipsa.core.model.inputs import ImportsRunning, Input
 BATCH_MAX = dict.fromkeys(Step, 256) | {
     Step.INSTALL: 64,
     Step.FORWARD: 128,
-    Step.HAND_OVER: hand_over.BATCH_MAX,
+    Step.HAND_OVER: imports.BATCH_MAX,
     Step.REKEY: 64,
     Step.REPLACE_KEYS: 16,
     Step.INSPECT: 1024,
@@ -100,7 +100,7 @@ class Loop:
         self.answer = answer
         self.progress = Signal(host.runtime)
         self.unanswered = 0
-        self._hand_overs = hand_over.HandOvers(self._is_awaited)
+        self._hand_overs = imports.HandOvers(self._is_awaited)
         self.steps: dict[Step, Callable[[Host, Batch], Awaitable[None]]] = {
             Step.INSTALL: arrival.install,
             Step.FORWARD: arrival.forward,
@@ -132,7 +132,7 @@ class Loop:
     @property
     def is_taking_over(self) -> bool:
         """True while many clients are waiting for traffic or for the IKE daemon."""
-        if self._has_precedence or self._unsent > hand_over.BATCH_MAX:
+        if self._has_precedence or self._unsent > imports.BATCH_MAX:
             return True
         return self._has_many and self.host.runtime.now_s() < self._arrived_s + _STALLED_S
 
@@ -247,7 +247,7 @@ class Loop:
     @property
     def _has_many(self) -> bool:
         table = self.host.table
-        return len(table.unconfirmed) + len(table.not_imported) + self._unsent > hand_over.BATCH_MAX
+        return len(table.unconfirmed) + len(table.not_imported) + self._unsent > imports.BATCH_MAX
 
     def _announce_round(self) -> float:
         """Tell the core whether imports have precedence. Return when that ends at the latest."""
@@ -330,7 +330,7 @@ class Loop:
         return any(map(plan.has_request, clients))
 
     def _begin_round(self) -> list[Entry]:
-        self._round_began_s, size = self.host.runtime.now_s(), hand_over.BATCH_MAX
+        self._round_began_s, size = self.host.runtime.now_s(), imports.BATCH_MAX
         askers, others = self._queues[Step.HAND_OVER, False], self._queues[Step.HAND_OVER, True]
         # A round that has ended early has put its remaining clients at the end.
         askers.entries = OrderedDict.fromkeys(sorted(askers.entries, key=plan.urgency))

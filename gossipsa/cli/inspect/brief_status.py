@@ -14,7 +14,7 @@ from gossipsa.cli.inspect.status_view import gateway_rows, remarks_of
 from gossipsa.daemon.health.conditions import Severity
 from gossipsa.daemon.health.summary import Health
 from gossipsa.daemon.health.terminal_view import render_health
-from gossipsa.examination import named
+from gossipsa.findings import named
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import GatewayStatus
 

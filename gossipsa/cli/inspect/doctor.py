@@ -29,7 +29,7 @@ from gossipsa.daemon.doctor.mesh_diagnosis import (
 from gossipsa.daemon.health.summary import assess
 from gossipsa.daemon.health.terminal_view import render_health
 from gossipsa.errors import ConfigurationError, GossipsaError
-from gossipsa.examination import OF_GATEWAY, Check, Examination, NotChecked, not_checked, problem
+from gossipsa.findings import OF_GATEWAY, Check, Examination, NotChecked, not_checked, problem
 from gossipsa.plain_text import plain
 from gossipsa.status import GatewayStatus, Happening
 

@@ -22,7 +22,7 @@ from gossipsa.daemon.health.gateway_reasons import UP_STATES, reachable_peers
 from gossipsa.daemon.health.summary import assess
 from gossipsa.daemon.process.version import release
 from gossipsa.errors import GossipsaError
-from gossipsa.examination import Check, Finding
+from gossipsa.findings import Check, Finding
 from gossipsa.plain_text import plain
 from gossipsa.status import GatewayStatus
 

@@ -15,7 +15,7 @@ from gossipsa.daemon.admin.admin_client import DaemonRefusedError
 from gossipsa.daemon.finding_codes import Code
 from gossipsa.daemon.health.faults import compared_findings
 from gossipsa.errors import GossipsaError
-from gossipsa.examination import Examination
+from gossipsa.findings import Examination
 from gossipsa.plain_text import plain
 from gossipsa.status import Rehearsal, StopCost
 

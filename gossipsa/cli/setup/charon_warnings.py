@@ -11,7 +11,7 @@ from gossipsa.backends.strongswan.files.configuration_file import is_enabled
 from gossipsa.backends.strongswan.importing.suitability import plugin_obstacle
 from gossipsa.cli.setup.plan.plan import read_if_present
 from gossipsa.cli.setup.plan.survey import HostSurvey
-from gossipsa.examination import named
+from gossipsa.findings import named
 
 _OLD_ALGORITHMS = re.compile("3des|camellia|md5")
 

@@ -16,7 +16,7 @@ from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.spi_ranges import SpiRange
 from gossipsa.daemon.finding_codes import Code
 from gossipsa.daemon.state.state_files import read_gateways
-from gossipsa.examination import Examination
+from gossipsa.findings import Examination
 from gossipsa.status import AddressStatus, GatewayStatus, MemberStatus
 
 _PATIENCE_S = 30.0

@@ -32,7 +32,7 @@ from gossipsa.daemon.doctor.spi_ranges import (
     overlap,
 )
 from gossipsa.errors import ConfigurationError
-from gossipsa.examination import NotChecked
+from gossipsa.findings import NotChecked
 
 _HEADER = "# Written by `gossipsa setup`. `gossipsa setup --undo` removes this file.\n"
 _RANGE_COMMENT = "gossipsa has chosen this range of SPIs. It must differ on each gateway."

@@ -16,7 +16,7 @@ from gossipsa.daemon.health.client_reasons import count_protected
 from gossipsa.daemon.health.conditions import Condition, Reason, Severity
 from gossipsa.daemon.health.gateway_reasons import reachable_peers
 from gossipsa.daemon.health.summary import Health, State, assess, not_checked_reason
-from gossipsa.examination import named
+from gossipsa.findings import named
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import AddressStatus, DrillResult, GatewayStatus, MemberStatus, Unserved, UnservedClient
 

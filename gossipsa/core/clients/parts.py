@@ -17,8 +17,8 @@ from gossipsa.core.clients.notification_router import NotificationRouter
 from gossipsa.core.clients.ownership_changes import OwnershipChanges
 from gossipsa.core.conntrack.replication import FlowReplication
 from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.failover.ends.delete_requests import Farewells
 from gossipsa.core.failover.ends.ended_sessions import EndedSessions
-from gossipsa.core.failover.ends.farewells import Farewells
 from gossipsa.core.failover.ends.reconnections import Reconnections
 from gossipsa.core.failover.ends.stalled_deletions import StalledDeletions
 from gossipsa.core.failover.keys.lane_sharing import LaneSharing
@@ -32,10 +32,10 @@ from gossipsa.core.failover.ownership.confirmations import Confirmations
 from gossipsa.core.failover.ownership.conflict import Conflicts
 from gossipsa.core.failover.ownership.connections import Connections
 from gossipsa.core.failover.ownership.custody import Custody
-from gossipsa.core.failover.ownership.kept_records import KeptRecords
 from gossipsa.core.failover.ownership.own_clients import OwnClients
 from gossipsa.core.failover.ownership.quiet_clients import QuietClients
 from gossipsa.core.failover.ownership.relays import Relays
+from gossipsa.core.failover.ownership.stored_copies import KeptRecords
 from gossipsa.core.failover.protection.eligibility import Eligibility
 from gossipsa.core.failover.protection.eligibility_reports import EligibilityReports
 from gossipsa.core.failover.protection.protection import OwnerChecks
@@ -55,10 +55,10 @@ from gossipsa.core.failover.state.part import FailoverDependencies
 from gossipsa.core.failover.state.rekeying import Rekeying
 from gossipsa.core.failover.switchover.final_states import FinalStates
 from gossipsa.core.failover.switchover.freezes import Freezes
-from gossipsa.core.failover.switchover.handovers import Handovers
 from gossipsa.core.failover.switchover.planned_moves import PlannedMoves
 from gossipsa.core.failover.switchover.reclaim import Reclaim
 from gossipsa.core.failover.switchover.stray_clients import StrayClients
+from gossipsa.core.failover.switchover.switchovers import Handovers
 from gossipsa.core.failover.takeover.activation_retries import ActivationRetries
 from gossipsa.core.failover.takeover.announcer import Announcer
 from gossipsa.core.failover.takeover.installing import Removals

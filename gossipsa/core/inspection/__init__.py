@@ -4,7 +4,7 @@ The modules:
 
     inspection             the interface that the driver uses
     driver_facts           what only the driver knows
-    failover_plan          which standby would take over each client
+    rehearsal              which standby would take over each client
     stop_plan              what a stop or a reboot would cost
     client_search          matches a search text against clients
     history                recent events

@@ -13,9 +13,9 @@ from gossipsa.core.drain import Drain, DrainReason
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.inspection.client_search import ClientSearch, names_of, numbers_of, traces_of
 from gossipsa.core.inspection.driver_facts import DriverFacts
-from gossipsa.core.inspection.failover_plan import FailoverPlan
 from gossipsa.core.inspection.history import History
 from gossipsa.core.inspection.outages import TakeoverHistory, find_unserved
+from gossipsa.core.inspection.rehearsal import FailoverPlan
 from gossipsa.core.inspection.stop_plan import ARRIVING, NO_COPY, StopPlan, targets
 from gossipsa.core.mesh.mesh_port import MeshPort
 from gossipsa.core.mesh.mesh_view import MeshView

@@ -1,8 +1,8 @@
 """The owner's side of tickets: issues them to client agents, encrypted for the standbys.
 
 Standbys are asked for keys only once a client wants a ticket. Tickets are not stored here: the agent says
-which edition it has, and the same state and keys always give the same edition. holders.py tracks which
-clients have tickets.
+which edition it has, and the same state and keys always give the same edition. ticketed_clients.py tracks
+which clients have tickets.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ from gossipsa.core.model.ticket_messages import AskForTicketKey, GiveTicketKey
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.tickets.given_keys import KEY_RENEWAL_NS
-from gossipsa.core.tickets.holders import TicketHolders
+from gossipsa.core.tickets.ticketed_clients import TicketHolders
 from gossipsa.core.timers import earliest
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, Endpoint, GatewayInstance, GatewayName, Secret

@@ -5,7 +5,7 @@ from __future__ import annotations
 from gossipsa.daemon.admin.gateway_answers import Events, Found, TakeoversAnswer
 from gossipsa.daemon.declarations import Operation
 from gossipsa.daemon.features.registry import FEATURES
-from gossipsa.examination import Examination
+from gossipsa.findings import Examination
 from gossipsa.status import GatewayStatus, Rehearsal, Unserved
 
 OPERATIONS = {

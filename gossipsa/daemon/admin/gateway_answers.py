@@ -15,7 +15,7 @@ from msgspec.structs import astuple, replace
 
 from gossipsa.daemon.admin.sessions import FoundSessions
 from gossipsa.errors import PeerError
-from gossipsa.examination import Examination
+from gossipsa.findings import Examination
 from gossipsa.status import (
     ClientExplanation,
     DrillResult,

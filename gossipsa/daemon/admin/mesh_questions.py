@@ -31,7 +31,7 @@ from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.process.version import release
 from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
 from gossipsa.errors import GossipsaError
-from gossipsa.examination import Examination
+from gossipsa.findings import Examination
 from gossipsa.identifiers import ClientId, GatewayName
 from gossipsa.status import GatewayStatus, Rehearsal, StopCost
 

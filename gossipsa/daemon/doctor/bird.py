@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from gossipsa.backends.netlink.listeners import route_listeners
 from gossipsa.daemon.doctor.processes import process_ids
 from gossipsa.errors import KernelError
-from gossipsa.examination import Check, Outcome, not_checked, warning
+from gossipsa.findings import Check, Outcome, not_checked, warning
 
 BUFFER_BYTES = 64 << 20
 """Room for about 160,000 notifications. The kernel uses memory only for those that are waiting."""

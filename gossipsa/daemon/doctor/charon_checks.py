@@ -14,7 +14,7 @@ from gossipsa.daemon.doctor.login_checks import check_logins
 from gossipsa.daemon.doctor.pool_checks import check_ha_pools, check_pools
 from gossipsa.daemon.doctor.remedies import RESTART_CHARON, RUN_INIT, reload_command
 from gossipsa.daemon.finding_codes import Code
-from gossipsa.examination import Check, Finding, named, problem, warning
+from gossipsa.findings import Check, Finding, named, problem, warning
 from gossipsa.identifiers import IpAddress
 
 OLDEST_CHARON = (5, 9, 2)

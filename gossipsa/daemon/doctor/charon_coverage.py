@@ -10,7 +10,7 @@ from gossipsa.backends.strongswan.files.pool_listing import HA_POOLS
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
 from gossipsa.daemon.doctor.pool_checks import pools_in_use
 from gossipsa.daemon.doctor.remedies import FILE_OF_INIT, RESTART_CHARON
-from gossipsa.examination import Check, NotChecked, named, not_checked
+from gossipsa.findings import Check, NotChecked, named, not_checked
 
 
 def charon_gaps(charon: CharonFacts) -> Iterator[NotChecked]:

@@ -12,7 +12,7 @@ from gossipsa.daemon.doctor.input_checks import compare_closed_ports
 from gossipsa.daemon.doctor.login_checks import compare_authorities
 from gossipsa.daemon.doctor.site_checks import missing_vti
 from gossipsa.daemon.doctor.spi_ranges import compare_spi_ranges
-from gossipsa.examination import Check, Finding, GatewayDigest, named, problem, warning
+from gossipsa.findings import Check, Finding, GatewayDigest, named, problem, warning
 from gossipsa.identifiers import IpAddress
 
 _CLOCKS_APART_S = 60.0

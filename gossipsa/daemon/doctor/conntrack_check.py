@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from gossipsa.daemon.finding_codes import Code
-from gossipsa.examination import Check, Finding, problem
+from gossipsa.findings import Check, Finding, problem
 
 _SETTINGS = Path("/proc/sys/net/netfilter")
 _FULL = 0.98

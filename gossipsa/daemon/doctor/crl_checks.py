@@ -13,7 +13,7 @@ from gossipsa.backends.strongswan.files.configuration_file import is_enabled
 from gossipsa.daemon.doctor.charon_facts import Certificate, CharonFacts, ConnectionFacts, Crl
 from gossipsa.daemon.doctor.login_checks import chain_of
 from gossipsa.daemon.finding_codes import Code
-from gossipsa.examination import Check, Finding, Outcome, named, not_checked, problem, warning
+from gossipsa.findings import Check, Finding, Outcome, named, not_checked, problem, warning
 from gossipsa.ikev2.identity_text import comparable, spellings
 
 _LAST_PART, _SOON_MAX = 0.1, timedelta(days=30)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import NamedTuple
 
-from gossipsa.examination import Check, Finding, warning
+from gossipsa.findings import Check, Finding, warning
 
 SYSTEMD_SETTINGS = Path("/etc/systemd")
 _NAME = "zz-gossipsa.conf"

@@ -51,7 +51,7 @@ from gossipsa.daemon.doctor.spi_ranges import check_spi_range, configured_range
 from gossipsa.daemon.doctor.swanctl_checks import check_configured_children
 from gossipsa.daemon.features.registry import FEATURES
 from gossipsa.errors import ConfigurationError, KernelError, PeerError
-from gossipsa.examination import (
+from gossipsa.findings import (
     OF_GATEWAY,
     Check,
     ConnectionDigest,

@@ -12,7 +12,7 @@ from gossipsa.core.model.effects import Report
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.conntrack_check import check_conntrack
 from gossipsa.daemon.finding_codes import Code
-from gossipsa.examination import Check, Examination, Finding, as_warnings
+from gossipsa.findings import Check, Examination, Finding, as_warnings
 
 _FIRST_S = 30.0
 """Gives charon and the mesh time to start."""

@@ -13,7 +13,7 @@ from gossipsa.config_files.config_table import parse_endpoint
 from gossipsa.daemon.doctor.comparison import pool_bounds
 from gossipsa.daemon.doctor.firewall_rules import FirewallHook
 from gossipsa.daemon.doctor.firewall_verdicts import SOURCE_NAT, Packet, may_pass, verdicts
-from gossipsa.examination import Check, Finding, GatewayDigest, named, warning
+from gossipsa.findings import Check, Finding, GatewayDigest, named, warning
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.status import MemberStatus
 

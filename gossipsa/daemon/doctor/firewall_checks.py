@@ -11,7 +11,7 @@ from ipaddress import ip_network
 from gossipsa.daemon.doctor.comparison import pool_bounds
 from gossipsa.daemon.doctor.firewall_rules import AddressMatch, FirewallHook, FirewallRule
 from gossipsa.daemon.finding_codes import acknowledgement
-from gossipsa.examination import Check, Finding, GatewayDigest, named, warning
+from gossipsa.findings import Check, Finding, GatewayDigest, named, warning
 from gossipsa.identifiers import IpAddress, IpNetwork
 
 _Bounds = tuple[IpAddress, IpAddress]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from gossipsa.backends.strongswan.files.charon_configuration import CharonConfiguration
-from gossipsa.examination import Check, Finding, named, warning
+from gossipsa.findings import Check, Finding, named, warning
 
 
 def check_forecast(files: CharonConfiguration, plugins: Collection[str]) -> Iterator[Finding]:

@@ -15,7 +15,7 @@ from pathlib import Path
 from gossipsa.config_files.input_files import is_symlink
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.processes import is_running
-from gossipsa.examination import Check, Outcome, not_checked, problem, warning
+from gossipsa.findings import Check, Outcome, not_checked, problem, warning
 
 ZEBRA_PATHS = (
     Path("/usr/lib/frr/zebra"),

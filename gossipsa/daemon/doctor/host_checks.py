@@ -9,7 +9,7 @@ from gossipsa.backends.strongswan.files.configuration_file import is_enabled
 from gossipsa.daemon.config import IKE_NAT_PORT, IKE_PORT, Configuration
 from gossipsa.daemon.doctor.host_facts import HostFacts
 from gossipsa.daemon.doctor.remedies import RESTART_CHARON
-from gossipsa.examination import Check, Finding, Outcome, named, not_checked, problem, warning
+from gossipsa.findings import Check, Finding, Outcome, named, not_checked, problem, warning
 from gossipsa.identifiers import Endpoint
 
 _SMALLEST_MTU = 1280

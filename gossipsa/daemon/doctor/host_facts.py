@@ -23,7 +23,7 @@ from gossipsa.backends.netlink.sockets import RequestSocket
 from gossipsa.config_files.input_files import path_exists
 from gossipsa.daemon.doctor.interfaces import InterfaceAddress, mtu_of, read_interface_addresses
 from gossipsa.errors import KernelError
-from gossipsa.examination import Check, NotChecked, not_checked
+from gossipsa.findings import Check, NotChecked, not_checked
 from gossipsa.identifiers import Endpoint, IpAddress
 
 _PROC = Path("/proc")

@@ -12,7 +12,7 @@ from ipaddress import ip_address
 from gossipsa.daemon.doctor.firewall_rules import FirewallHook
 from gossipsa.daemon.doctor.firewall_verdicts import Packet, may_pass
 from gossipsa.daemon.finding_codes import Code, acknowledgement
-from gossipsa.examination import Check, Finding, GatewayDigest, problem, warning
+from gossipsa.findings import Check, Finding, GatewayDigest, problem, warning
 from gossipsa.identifiers import Endpoint, IpAddress
 
 _ITEM = "input rules"

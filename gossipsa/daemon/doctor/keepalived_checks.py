@@ -8,7 +8,7 @@ from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.keepalived import Keepalived, is_moved
 from gossipsa.daemon.doctor.remedies import RUN_INIT
 from gossipsa.daemon.finding_codes import Code
-from gossipsa.examination import Check, Outcome, named, not_checked, problem, warning
+from gossipsa.findings import Check, Outcome, named, not_checked, problem, warning
 from gossipsa.identifiers import IpAddress
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from gossipsa.backends import services
 from gossipsa.daemon.doctor.drop_ins import DropIn
-from gossipsa.examination import Check, NotChecked, not_checked
+from gossipsa.findings import Check, NotChecked, not_checked
 
 _PROC = Path("/proc")
 _CONTROL_GROUPS = Path("/sys/fs/cgroup")

@@ -10,7 +10,7 @@ from itertools import permutations
 from gossipsa.daemon.doctor.charon_facts import Certificate, CharonFacts, ConnectionFacts
 from gossipsa.daemon.doctor.remedies import RESTART_CHARON
 from gossipsa.daemon.finding_codes import Code, acknowledgement
-from gossipsa.examination import Check, ConnectionDigest, Finding, GatewayDigest, named, problem, warning
+from gossipsa.findings import Check, ConnectionDigest, Finding, GatewayDigest, named, problem, warning
 from gossipsa.ikev2.identity_text import comparable, spellings
 
 _SOON = timedelta(days=30)

@@ -14,7 +14,7 @@ from gossipsa.backends.strongswan.settings import (
     UNUSED_MARK,
 )
 from gossipsa.daemon.doctor.remedies import RESTART_CHARON
-from gossipsa.examination import Check, Finding, warning
+from gossipsa.findings import Check, Finding, warning
 from gossipsa.plain_text import plural
 
 _QUICK_KERNEL = (6, 12)

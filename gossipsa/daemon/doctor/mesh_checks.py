@@ -7,7 +7,7 @@ from collections.abc import Container, Iterable, Iterator, Sequence
 
 from gossipsa.daemon.health.conditions import Condition, Severity
 from gossipsa.daemon.health.summary import status_reasons
-from gossipsa.examination import Check, Finding, named, problem, warning
+from gossipsa.findings import Check, Finding, named, problem, warning
 from gossipsa.plain_text import plural
 from gossipsa.status import GatewayStatus, Happening
 

@@ -22,7 +22,7 @@ from gossipsa.daemon.features.feature import MeshFacts
 from gossipsa.daemon.features.registry import FEATURES
 from gossipsa.daemon.health.conditions import Reason
 from gossipsa.daemon.health.summary import Health, assess, explained_gateways, not_checked_reason
-from gossipsa.examination import (
+from gossipsa.findings import (
     OF_GATEWAY,
     Check,
     Examination,

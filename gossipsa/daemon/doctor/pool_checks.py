@@ -11,7 +11,7 @@ from gossipsa.backends.strongswan.files.pool_listing import HA_POOLS, Pool
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
 from gossipsa.daemon.doctor.remedies import RESTART_CHARON, RUN_INIT
-from gossipsa.examination import Check, Finding, named, problem, warning
+from gossipsa.findings import Check, Finding, named, problem, warning
 
 _FIXED_ADDRESSES = {
     "dhcp": "set charon.plugins.dhcp.identity_lease = yes, and reserve each address on the DHCP server",

@@ -18,7 +18,7 @@ from gossipsa.daemon.doctor.drop_ins import DropIn
 from gossipsa.daemon.doctor.key_memory import check_key_memory
 from gossipsa.daemon.doctor.networkd import Networkd, read_networkd
 from gossipsa.errors import KernelError
-from gossipsa.examination import Check, Outcome, named, not_checked, warning
+from gossipsa.findings import Check, Outcome, named, not_checked, warning
 from gossipsa.identifiers import IpAddress, IpNetwork
 
 _ANSWER_WAIT_S = 5.0

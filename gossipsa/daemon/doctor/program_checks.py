@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from gossipsa.backends.programs import why_not_runnable
 from gossipsa.backends.strongswan.files.charon_configuration import CharonConfiguration
 from gossipsa.daemon.config import Configuration
-from gossipsa.examination import Check, Finding, named, problem
+from gossipsa.findings import Check, Finding, named, problem
 
 _PROGRAM = re.compile(r"(?!/(?:home|tmp|var/tmp|run/user)/)/[\w./+-]+(?=\s|$)")
 """A shell command's first word, if that is a plain path. `swanctl_checks` reports hidden directories."""

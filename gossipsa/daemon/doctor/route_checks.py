@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from gossipsa.backends.strongswan.vici.sa_listing import AddressRange
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
 from gossipsa.daemon.doctor.remedies import FILE_OF_INIT, RESTART_CHARON
-from gossipsa.examination import Check, Finding, named, problem, warning
+from gossipsa.findings import Check, Finding, named, problem, warning
 from gossipsa.identifiers import IpAddress
 
 INSTALL_ROUTES = "charon.install_routes"

@@ -7,7 +7,7 @@ import trio
 from gossipsa.config_files.seeds import SeedName
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.transport.seed_lookup import Resolve, SeedLookupError, look_up_seed, system_resolver
-from gossipsa.examination import Check, Outcome, named, not_checked, warning
+from gossipsa.findings import Check, Outcome, named, not_checked, warning
 
 _TIMEOUT_S = 1.0
 """Short, because `doctor` on another gateway may be waiting for this examination."""

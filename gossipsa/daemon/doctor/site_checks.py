@@ -15,7 +15,7 @@ from gossipsa.backends.strongswan.files.configured_children import ConfiguredChi
 from gossipsa.backends.strongswan.vici.sa_listing import AddressRange, ListedChild, ListedConnection
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
-from gossipsa.examination import Check, Finding, Outcome, named, not_checked, problem, warning
+from gossipsa.findings import Check, Finding, Outcome, named, not_checked, problem, warning
 
 
 class Child(NamedTuple):

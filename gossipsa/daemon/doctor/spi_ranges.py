@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
-from gossipsa.examination import Check, Finding, GatewayDigest, Outcome, named, not_checked, warning
+from gossipsa.findings import Check, Finding, GatewayDigest, Outcome, named, not_checked, warning
 
 SpiRange = tuple[int, int]
 """The first and the last SPI."""

@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 
 from gossipsa.backends.strongswan.files.charon_configuration import CharonConfiguration, Source
-from gossipsa.examination import Check, Finding, named, problem, warning
+from gossipsa.findings import Check, Finding, named, problem, warning
 
 _CONNECTIONS, _CHILDREN = "connections.", ".children."
 _HIDDEN = re.compile(r"(?<![\w./-])/(?:home|tmp|var/tmp|run/user)/")

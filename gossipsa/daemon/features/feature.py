@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, ClassVar, NamedTuple
 
 from gossipsa.daemon.declarations import EventKind, Family, Operation
 from gossipsa.daemon.health.conditions import Reason
-from gossipsa.examination import GatewayDigest, Outcome
+from gossipsa.findings import GatewayDigest, Outcome
 from gossipsa.status import GatewayStatus
 
 if TYPE_CHECKING:

@@ -24,7 +24,7 @@ from gossipsa.daemon.admin.request import RequestHandler, StreamHandler
 from gossipsa.daemon.clients.counters import Traffic
 from gossipsa.daemon.clients.owned_clients import OwnedClients
 from gossipsa.daemon.config import Configuration
-from gossipsa.examination import Finding
+from gossipsa.findings import Finding
 from gossipsa.identifiers import ClientId, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.status import GatewayStatus, Rehearsal

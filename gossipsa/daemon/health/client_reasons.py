@@ -10,7 +10,7 @@ from gossipsa.core.inspection.outages import MOVING, SILENT
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
 from gossipsa.daemon.health.gateway_reasons import peers, reachable_peers
-from gossipsa.examination import Check, named
+from gossipsa.findings import Check, named
 from gossipsa.plain_text import form_for, plural
 from gossipsa.status import GatewayStatus, Unserved
 

@@ -7,7 +7,7 @@ from typing import Self
 
 import msgspec
 
-from gossipsa.examination import Check
+from gossipsa.findings import Check
 
 
 class Severity(StrEnum):

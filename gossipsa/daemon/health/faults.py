@@ -14,7 +14,7 @@ from gossipsa.daemon.finding_codes import Code
 from gossipsa.daemon.health.conditions import Condition, Reason
 from gossipsa.daemon.health.outcome_reasons import outcome_reasons
 from gossipsa.daemon.health.summary import assess, finding_reason
-from gossipsa.examination import Check, Finding, GatewayDigest
+from gossipsa.findings import Check, Finding, GatewayDigest
 from gossipsa.status import DrillResult, Fault, GatewayStatus, StopCost
 
 _SHARED = (

@@ -9,7 +9,7 @@ from gossipsa.core.swim.outputs import Way
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
 from gossipsa.daemon.health.outcome_reasons import outcome_reasons, reach_reasons
 from gossipsa.daemon.health.refusal_reasons import refusal_reasons
-from gossipsa.examination import Check, named
+from gossipsa.findings import Check, named
 from gossipsa.plain_text import plural
 from gossipsa.status import AddressStatus, GatewayStatus, MemberStatus
 

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from gossipsa.daemon.finding_codes import Code
 from gossipsa.daemon.health.conditions import Condition, Reason
 from gossipsa.daemon.health.gateway_reasons import reachable_peers
-from gossipsa.examination import Check
+from gossipsa.findings import Check
 from gossipsa.status import GatewayStatus
 
 

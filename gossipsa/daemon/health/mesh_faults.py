@@ -21,7 +21,7 @@ from gossipsa.core.model.inputs import Input, SayToGateway
 from gossipsa.core.model.questions import AskGateway
 from gossipsa.daemon.health.faults import compared_faults, own_faults
 from gossipsa.daemon.request_boundary import RequestBoundary
-from gossipsa.examination import Check, Examination, GatewayDigest
+from gossipsa.findings import Check, Examination, GatewayDigest
 from gossipsa.identifiers import GatewayName
 from gossipsa.status import Fault, GatewayStatus
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
-from gossipsa.examination import Check
+from gossipsa.findings import Check
 from gossipsa.status import GatewayStatus
 
 _NEW_KEY = (

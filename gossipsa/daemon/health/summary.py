@@ -28,7 +28,7 @@ from gossipsa.daemon.health.gateway_reasons import (
     unheard_peers,
 )
 from gossipsa.daemon.health.joining import allow_for_joining
-from gossipsa.examination import Check, Finding
+from gossipsa.findings import Check, Finding
 from gossipsa.plain_text import form_for, plural
 from gossipsa.status import GatewayStatus, Unserved
 

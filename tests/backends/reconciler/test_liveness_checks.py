@@ -17,7 +17,7 @@ from gossipsa.ikev2.notify import Notify
 from gossipsa.ikev2.registry import ExchangeType, NotifyType
 from gossipsa.ikev2.sa_keys import ike_keys_of
 from tests.backends.reconciler.bench import restore_of
-from tests.backends.reconciler.test_hand_over import _carried
+from tests.backends.reconciler.test_imports import _carried
 from tests.backends.reconciler.test_order_of_work import told
 from tests.daemon.recorders import remove_of
 

@@ -14,7 +14,7 @@ from gossipsa.backends.reconciler.entry import (
     Serving,
     Staged,
 )
-from gossipsa.backends.reconciler.hand_over import REFUSED_MAX_S
+from gossipsa.backends.reconciler.imports import REFUSED_MAX_S
 from gossipsa.core.model.effects import AdoptClients, RouteClient
 from gossipsa.errors import KernelError
 from tests.backends.reconciler.bench import Bench, restore_of, route_of

@@ -3,13 +3,13 @@
 import pytest
 import trio
 
-from gossipsa.backends.reconciler.hand_over import BATCH_MAX, GROUP_MAX, ROUND_S
+from gossipsa.backends.reconciler.imports import BATCH_MAX, GROUP_MAX, ROUND_S
 from gossipsa.backends.reconciler.loop import PRECEDENCE_MAX_S
 from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.inputs import ClientImported, ImportsRunning
 from gossipsa.daemon.clients.counters import POSTPONED_MAX_S
 from tests.backends.reconciler.test_counters import _reader
-from tests.backends.reconciler.test_hand_over import _carried, _request
+from tests.backends.reconciler.test_imports import _carried, _request
 from tests.daemon.recorders import activate_of, install_of, make_client
 
 CLIENTS = 2 * BATCH_MAX + 40

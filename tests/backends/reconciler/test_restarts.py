@@ -19,7 +19,7 @@ from gossipsa.backends.reconciler.client_parts import (
     outbound_id,
     sa_ids,
 )
-from gossipsa.backends.reconciler.hand_over import REFUSED_MAX_S
+from gossipsa.backends.reconciler.imports import REFUSED_MAX_S
 from gossipsa.backends.reconciler.packet_limits import CREATOR_LAST, SENT_MARGIN
 from gossipsa.core.model.effects import (
     AdoptClients,

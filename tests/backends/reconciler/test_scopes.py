@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from gossipsa.backends.child_policies import ChildPolicy
 from gossipsa.backends.kernel.scope import UNIQUE, Scope
-from gossipsa.backends.kernel.xfrm.routing.route_ways import unusable_scopes
+from gossipsa.backends.kernel.xfrm.routing.route_paths import unusable_scopes
 from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import TunnelInterface
 from gossipsa.backends.reconciler.routes import MovedSites
 from gossipsa.backends.reconciler.traffic import Traffic

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from gossipsa.backends.ike_daemon import ImportClient
 from gossipsa.backends.memory.sad import InboundDrop
 from gossipsa.backends.reconciler.client_parts import sa_ids
-from gossipsa.backends.reconciler.hand_over import SUSPENDED_MAX_S
+from gossipsa.backends.reconciler.imports import SUSPENDED_MAX_S
 from gossipsa.backends.reconciler.orders import Changed
 from gossipsa.core.model.effects import (
     CloseWindow,
@@ -32,7 +32,7 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.errors import IkeDaemonUnavailableError
 from gossipsa.ipsec.security_association import SaCounters
 from tests.backends.reconciler.bench import restore_of, route_of, with_same_traffic
-from tests.backends.reconciler.test_hand_over import _request
+from tests.backends.reconciler.test_imports import _request
 from tests.backends.reconciler.test_replay_windows import BusyClient
 from tests.backends.reconciler.test_scopes import BRANCH, OFFICE, RED, Sites
 from tests.daemon.recorders import EPOCH, LAST, activate_of, install_of, numbers_of, remove_of

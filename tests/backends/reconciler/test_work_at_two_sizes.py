@@ -4,7 +4,7 @@ import pytest
 
 from gossipsa.core.model.effects import RemoveClient
 from tests.backends.reconciler.bench import Bench
-from tests.backends.reconciler.test_hand_over import _carried
+from tests.backends.reconciler.test_imports import _carried
 from tests.backends.reconciler.test_order_of_work import request_of
 from tests.call_counts import counted_calls
 from tests.daemon.recorders import EPOCH, activate_of, install_of, make_client

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from gossipsa.cli.inspect.brief_status import render_brief
 from gossipsa.daemon.health.summary import assess
-from gossipsa.examination import Check, problem, warning
+from gossipsa.findings import Check, problem, warning
 from gossipsa.status import PoolStatus
 from tests.cli.small_gateway import STATUS, daemon_answering
 from tests.daemon.health.test_summary import ADDRESS, WELL

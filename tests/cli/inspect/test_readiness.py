@@ -7,7 +7,7 @@ from gossipsa.cli.inspect.readiness import obstacles, require_ready
 from gossipsa.core.drain import DrainReason
 from gossipsa.daemon.health.summary import assess
 from gossipsa.errors import GossipsaError
-from gossipsa.examination import Check, problem
+from gossipsa.findings import Check, problem
 from gossipsa.status import DrillResult
 from tests.daemon.health.test_summary import ALIVE, DOWN, WELL, with_other
 

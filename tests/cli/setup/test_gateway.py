@@ -28,7 +28,7 @@ from gossipsa.daemon.doctor import networkd as _networkd
 from gossipsa.daemon.doctor.keepalived import Keepalived
 from gossipsa.daemon.doctor.keepalived_checks import check_keepalived
 from gossipsa.errors import ConfigurationError
-from gossipsa.examination import Examination, GatewayDigest
+from gossipsa.findings import Examination, GatewayDigest
 from gossipsa.status import MemberStatus
 from gossipsa.wire.trust import OLD_HANDSHAKE_SERIAL
 from tests.backends.strongswan.real_charon import needs_charon

@@ -9,7 +9,7 @@ import pytest
 from gossipsa.cli.commands import EXIT_CONFIGURATION
 from gossipsa.cli.setup import gateway as procedure
 from gossipsa.cli.setup.mesh import Mesh
-from gossipsa.examination import Examination, GatewayDigest
+from gossipsa.findings import Examination, GatewayDigest
 from tests.cli.setup.test_gateway import (
     FILE,
     FIRST,

@@ -13,7 +13,7 @@ from gossipsa.cli.setup.plan.survey import survey_host
 from gossipsa.cli.setup.precautions import choose_range, plan_spi_range, write_precautions
 from gossipsa.daemon.doctor.examine import examine
 from gossipsa.daemon.doctor.spi_ranges import DEFAULT_RANGE, SLICES, compare_spi_ranges, configured_range
-from gossipsa.examination import GatewayDigest
+from gossipsa.findings import GatewayDigest
 from tests.cli.setup.test_gateway import FIRST, _host, become_second_host, pytestmark, run
 
 __all__ = ["_host", "pytestmark"]

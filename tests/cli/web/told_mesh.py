@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from gossipsa.examination import Check, warning
+from gossipsa.findings import Check, warning
 from gossipsa.status import (
     AddressStatus,
     ClientCourse,

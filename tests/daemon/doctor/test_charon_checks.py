@@ -12,7 +12,7 @@ from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.vici.sa_listing import ListedChild, ListedConnection
 from gossipsa.daemon.doctor.charon_checks import check_charon
 from gossipsa.daemon.doctor.charon_facts import Certificate, CharonFacts, ConnectionFacts, find_charon
-from gossipsa.examination import Check, Finding
+from gossipsa.findings import Check, Finding
 from tests.daemon.doctor.local_charon import needs_charon, running_charon
 from tests.lab.certificates import CertificateAuthority
 

@@ -16,7 +16,7 @@ from gossipsa.daemon.doctor.charon_facts import find_charon
 from gossipsa.daemon.doctor.crl_checks import check_crls
 from gossipsa.daemon.doctor.examine import _with_charon, examine
 from gossipsa.daemon.doctor.login_checks import compare_authorities
-from gossipsa.examination import Check, GatewayDigest
+from gossipsa.findings import Check, GatewayDigest
 from tests.daemon.doctor.local_charon import _PLUGINS, CHARON, needs_charon, running_charon
 from tests.daemon.doctor.test_examination import causes, configured
 

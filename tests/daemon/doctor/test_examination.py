@@ -24,7 +24,7 @@ from gossipsa.daemon.doctor.charon_facts import CharonFacts
 from gossipsa.daemon.doctor.examine import examine
 from gossipsa.daemon.doctor.keepalived import Keepalived, VrrpAddress
 from gossipsa.daemon.doctor.keepalived_checks import check_keepalived
-from gossipsa.examination import OF_GATEWAY, Check, Examination
+from gossipsa.findings import OF_GATEWAY, Check, Examination
 from tests.daemon.doctor.local_charon import needs_charon, running_charon, running_starter
 
 ROAD_WARRIORS = """conn clients

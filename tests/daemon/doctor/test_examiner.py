@@ -7,7 +7,7 @@ import trio
 
 from gossipsa.daemon.doctor import conntrack_check as _conntrack_check
 from gossipsa.daemon.doctor import examiner
-from gossipsa.examination import Check, Examination, GatewayDigest, problem, warning
+from gossipsa.findings import Check, Examination, GatewayDigest, problem, warning
 
 NO_PLUGIN = problem(Check.CHARON, "charon runs without its plugin `ha`", "restart charon")
 NO_NTP = warning(Check.CLOCK, "the clock is not synchronised", "run chrony")

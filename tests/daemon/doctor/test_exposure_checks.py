@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from gossipsa.daemon.doctor.exposure_checks import check_exposure
 from gossipsa.daemon.doctor.firewall_rules import iptables_hooks, nft_hooks
-from gossipsa.examination import GatewayDigest
+from gossipsa.findings import GatewayDigest
 from tests.daemon.doctor.test_mesh_checks import ALIVE
 from tests.lab.acceptance.manual import read_page
 

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.skipif(
 )
 
 _CHECK = """
-from gossipsa.examination import GatewayDigest
+from gossipsa.findings import GatewayDigest
 from gossipsa.daemon.doctor.firewall_checks import check_firewall
 from gossipsa.daemon.doctor.firewall_rules import list_firewall
 hooks, failures = list_firewall()

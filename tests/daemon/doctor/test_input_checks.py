@@ -7,7 +7,7 @@ import pytest
 from gossipsa.daemon.doctor.comparison import compare
 from gossipsa.daemon.doctor.firewall_rules import iptables_hooks, nft_hooks
 from gossipsa.daemon.doctor.input_checks import closed_ports, doubtful_ports
-from gossipsa.examination import GatewayDigest
+from gossipsa.findings import GatewayDigest
 
 ADDRESS = "192.0.2.100"
 IKE, NAT, ESP = ALL = ("UDP port 500", "UDP port 4500", "ESP")

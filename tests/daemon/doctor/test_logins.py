@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from gossipsa.daemon.doctor.charon_facts import find_charon
 from gossipsa.daemon.doctor.login_checks import check_logins, compare_authorities
 from gossipsa.daemon.doctor.presented_certificates import with_presented
-from gossipsa.examination import ConnectionDigest, GatewayDigest
+from gossipsa.findings import ConnectionDigest, GatewayDigest
 from tests.daemon.doctor.local_charon import _PLUGINS, needs_charon, running_charon
 
 NAME, KEY, PEM = "vpn.example.net", ec.generate_private_key(ec.SECP256R1()), serialization.Encoding.PEM

@@ -6,7 +6,7 @@ import msgspec
 
 from gossipsa.daemon.doctor.comparison import compare
 from gossipsa.daemon.doctor.mesh_checks import check_mesh, check_paths
-from gossipsa.examination import ConnectionDigest, GatewayDigest
+from gossipsa.findings import ConnectionDigest, GatewayDigest
 from gossipsa.status import ClientStatus, GatewayStatus, Happening, IdentityStatus, MemberStatus
 
 DAY_S = 86_400

@@ -10,7 +10,7 @@ from gossipsa.cli.inspect.doctor import render
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.daemon.doctor.comparison import compare
 from gossipsa.daemon.doctor.mesh_diagnosis import Diagnosis, MeshReports, diagnose_mesh
-from gossipsa.examination import OF_GATEWAY, Check, ConnectionDigest, Examination, not_checked, problem
+from gossipsa.findings import OF_GATEWAY, Check, ConnectionDigest, Examination, not_checked, problem
 from gossipsa.status import ClientStatus, DriftStatus, GatewayStatus, Rehearsal
 from tests.daemon.doctor.test_mesh_checks import ALIVE, DIGEST, SALES, STATUS
 

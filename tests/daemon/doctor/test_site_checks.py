@@ -10,7 +10,7 @@ from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon.doctor.charon_facts import find_charon
 from gossipsa.daemon.doctor.comparison import compare
 from gossipsa.daemon.doctor.site_checks import check_sites, marked_children, read_children
-from gossipsa.examination import Finding, GatewayDigest
+from gossipsa.findings import Finding, GatewayDigest
 from tests.daemon.doctor.local_charon import needs_charon, running_charon
 
 pytestmark = needs_charon

@@ -12,7 +12,7 @@ import trio
 from gossipsa.daemon.features.groups.inner_routes import compare_routes
 from gossipsa.daemon.features.groups.route_lookups import read_host_only_networks, read_routes
 from gossipsa.daemon.features.groups.task import follow_routes
-from gossipsa.examination import GatewayDigest, RouteDigest
+from gossipsa.findings import GatewayDigest, RouteDigest
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root for a network namespace")
 

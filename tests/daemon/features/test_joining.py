@@ -10,7 +10,7 @@ from gossipsa.daemon.features.joining.task import JoiningTask
 from gossipsa.daemon.finding_codes import Code
 from gossipsa.daemon.health.faults import judged_stop, own_faults
 from gossipsa.daemon.health.summary import assess
-from gossipsa.examination import Check, problem
+from gossipsa.findings import Check, problem
 from tests.daemon.doctor.test_mesh_checks import ALIVE
 from tests.daemon.health.test_faults import STOP
 from tests.daemon.health.test_summary import AT_OTHER, OTHER, WELL

@@ -9,7 +9,7 @@ from gossipsa.daemon.finding_codes import Code, keepalived_addresses
 from gossipsa.daemon.health.faults import compared_faults, judged_stop, own_faults
 from gossipsa.daemon.health.summary import assess
 from gossipsa.daemon.metrics.metrics import metric_families, render_text
-from gossipsa.examination import Check, ConnectionDigest, GatewayDigest, problem, warning
+from gossipsa.findings import Check, ConnectionDigest, GatewayDigest, problem, warning
 from gossipsa.status import Difference, DriftStatus, DrillResult, GatewayStatus, PoolStatus, StopCost
 from tests.daemon.doctor.test_mesh_checks import ALIVE, STATUS
 from tests.daemon.features.history.test_running_mesh import run

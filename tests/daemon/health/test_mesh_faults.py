@@ -10,7 +10,7 @@ from gossipsa.core.model.questions import AnswerGateway, AskGateway
 from gossipsa.daemon.health.conditions import Condition
 from gossipsa.daemon.health.mesh_faults import MeshFaults
 from gossipsa.daemon.health.summary import assess
-from gossipsa.examination import Check, ConnectionDigest, Examination, GatewayDigest, problem
+from gossipsa.findings import Check, ConnectionDigest, Examination, GatewayDigest, problem
 from tests.daemon.health.test_faults import DROPPED, STATUS
 
 pytestmark = pytest.mark.virtual_time

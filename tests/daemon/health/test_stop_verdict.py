@@ -9,7 +9,7 @@ from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.daemon.doctor.keepalived import Keepalived, VrrpAddress
 from gossipsa.daemon.doctor.keepalived_checks import check_keepalived
 from gossipsa.daemon.health.faults import judged_stop, own_faults
-from gossipsa.examination import Check, warning
+from gossipsa.findings import Check, warning
 from gossipsa.status import Difference, DriftStatus, Fault, StopCost
 from tests.daemon.doctor.test_examination import configured
 from tests.daemon.health.test_faults import DROPPED, OTHER, OWN, STATUS, STOP, WORKS, differing

@@ -11,7 +11,7 @@ from gossipsa.cli.inspect.status_view import render_status
 from gossipsa.core.drain import DrainReason
 from gossipsa.daemon.health.summary import assess
 from gossipsa.daemon.metrics.metrics import metric_families, render_text
-from gossipsa.examination import Check, as_warnings, not_checked, problem, warning
+from gossipsa.findings import Check, as_warnings, not_checked, problem, warning
 from gossipsa.status import AddressStatus, GatewayStatus, PoolStatus, RefusalStatus, Rehearsal, Unserved
 from tests.daemon.doctor.test_mesh_checks import ALIVE, DAY_S, NOW_S, STATUS
 from tests.daemon.doctor.test_mesh_diagnosis import diagnosed

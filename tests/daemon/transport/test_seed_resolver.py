@@ -23,7 +23,7 @@ from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.daemon.doctor.seed_checks import check_seed_names
 from gossipsa.daemon.transport.seed_lookup import SeedLookupError, look_up_seed, system_resolver
 from gossipsa.daemon.transport.seed_resolver import SeedResolver
-from gossipsa.examination import Finding, NotChecked
+from gossipsa.findings import Finding, NotChecked
 from gossipsa.identifiers import Endpoint, IpAddress
 from tests.daemon.loopback import unused_endpoint
 from tests.daemon.process.test_process import Supervisor, change, events, reload, running, until

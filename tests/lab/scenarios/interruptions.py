@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from gossipsa.backends.kernel.xfrm.hot_standby.buffers import XfrmBuffers
-from gossipsa.backends.reconciler import hand_over
+from gossipsa.backends.reconciler import imports
 from gossipsa.backends.reconciler.reconciler import Reconciler
 from gossipsa.cli.common.asking import admin_socket
 from gossipsa.core.failover.ownership.own_clients import _ADOPTION_GRACE_NS
@@ -101,7 +101,7 @@ class _Pair:
         self._cases: list[dict[str, Any]] = []
         self._tripwire = Tripwire()
         # The daemons are forks of this process. A stall must not shrink groups, and so renumber the steps.
-        hand_over._PAUSE_S = _TIMEOUT_S
+        imports._PAUSE_S = _TIMEOUT_S
         if is_kernel_first:
             _bypass_charon_in_switchovers()
         else:

@@ -34,10 +34,10 @@ from gossipsa.backends.kernel.xfrm.routing.client_routes import ClientRoutes
 from gossipsa.backends.kernel.xfrm.routing.departure_routes import DepartureRoutes
 from gossipsa.backends.kernel.xfrm.routing.guard_tables import NETWORK_TABLES, GuardTables, table_for
 from gossipsa.backends.kernel.xfrm.routing.ike_routes import IkeRoutes
-from gossipsa.backends.kernel.xfrm.routing.route_ways import unusable_scopes
+from gossipsa.backends.kernel.xfrm.routing.route_paths import unusable_scopes
 from gossipsa.backends.kernel.xfrm.routing.routes import Routes
 from gossipsa.backends.kernel.xfrm.sad.expiry import ExpiryMonitor
-from gossipsa.backends.kernel.xfrm.sad.fence_renewal import renew_fences
+from gossipsa.backends.kernel.xfrm.sad.limit_renewal import renew_fences
 from gossipsa.backends.kernel.xfrm.sad.new_marks import NewMarks
 from gossipsa.backends.kernel.xfrm.sad.security_associations import SecurityAssociations
 from gossipsa.backends.kernel.xfrm.sad.traffic import TrafficLedger, TrafficMeter

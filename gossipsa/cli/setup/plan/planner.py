@@ -18,7 +18,7 @@ from gossipsa.cli.setup.plan.survey import HostSurvey
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.frr import check_frr
 from gossipsa.errors import ConfigurationError
-from gossipsa.examination import Finding
+from gossipsa.findings import Finding
 
 
 def make_plan(survey: HostSurvey, options: SetupOptions) -> tuple[Plan, Configuration]:

@@ -6,7 +6,7 @@ The modules:
     terminations           finds the deliberate ends that have crossed a move or a repair
     early_ends             remembers the ends of sessions whose records may still return after a restart
     last_messages          shows whether a DELETE exchange has ended an IKE_SA
-    farewells              repeats the DELETE of a terminated session
+    delete_requests        repeats the DELETE of a terminated session
     reconnections          ends the old session of a client that has reconnected with another virtual IP
     stalled_deletions      recognises a deletion that a takeover has caused during a stall of this host
 """

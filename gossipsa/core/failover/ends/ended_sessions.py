@@ -11,8 +11,8 @@ from itertools import islice
 
 from msgspec.structs import replace
 
+from gossipsa.core.failover.ends.delete_requests import Farewells
 from gossipsa.core.failover.ends.early_ends import EarlyEnd, EarlyEnds
-from gossipsa.core.failover.ends.farewells import Farewells
 from gossipsa.core.failover.ends.last_messages import LastMessages
 from gossipsa.core.failover.ends.terminations import Termination, Terminations, was_stale
 from gossipsa.core.failover.ownership.conflict import Conflicts

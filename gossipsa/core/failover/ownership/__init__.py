@@ -3,7 +3,7 @@
 The modules:
 
     own_clients            the owner's side: records follow the IKE daemon and the kernel
-    kept_records           the replica's side: stores copies, handles ownership announcements
+    stored_copies          the replica's side: stores copies, handles ownership announcements
     conflict               two gateways own one client
     connections            one peer has several connections, or has reconnected
     stale_copies           corrects a presumed owner whose copy is outdated

@@ -21,7 +21,7 @@ This gateway owns the client:
 
     ours         the client is served here, and no move is in progress
 
-This gateway is switching the client over (handovers.py) or reclaiming it (reclaim.py):
+This gateway is switching the client over (switchovers.py) or reclaiming it (reclaim.py):
 
     chosen       the client is selected for a switchover, and waits for a slot
     offered      the target has been asked, and has not answered

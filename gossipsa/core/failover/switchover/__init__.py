@@ -3,7 +3,7 @@
 The modules:
 
     planned_moves          selects clients for a drain, a failback or a manual move
-    handovers              the owner's side of a switchover
+    switchovers            the owner's side of a switchover
     freezes                keeps a client from rekeying during a planned move
     targets                which replicas can be the target of a move
     reclaim                brings back a client that another gateway may have redirected

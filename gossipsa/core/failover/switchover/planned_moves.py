@@ -15,7 +15,7 @@ from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.contact import RECENT_NS
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.states import State
-from gossipsa.core.failover.switchover.handovers import Handovers
+from gossipsa.core.failover.switchover.switchovers import Handovers
 from gossipsa.core.failover.switchover.targets import is_target
 from gossipsa.core.failover.takeover.last_resort import LastResort
 from gossipsa.core.model.inputs import MoveClient

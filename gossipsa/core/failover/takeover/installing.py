@@ -294,7 +294,7 @@ class Installs(FailoverComponent):
         ranges = self._numbers.free_ranges(newest)
         lacks_numbers = attempt.consented and len(ranges) < len(newest.keys)
         if lacks_numbers or newest.state.ike_sa.spis != record.state.ike_sa.spis:
-            # This race remains open: see handovers.py.
+            # This race remains open: see switchovers.py.
             self._outbox.report("handover-out-of-step", client=context.client, gateway=attempt.owner)
             return record
         self._outbox.report("handover-caught-up", client=context.client, gateway=attempt.owner)

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from gossipsa.daemon.doctor.firewall_rules import FirewallHook
 from gossipsa.daemon.features.conntrack.nat_rules import Fate, fate_of, is_taken
-from gossipsa.examination import Check, Finding, GatewayDigest, named, warning
+from gossipsa.findings import Check, Finding, GatewayDigest, named, warning
 
 _STATE_WORDS = frozenset({"--ctstate", "--state", "--ctstatus", "ct"})
 _LOSSES = {

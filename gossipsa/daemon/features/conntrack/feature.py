@@ -11,7 +11,7 @@ from gossipsa.daemon.declarations import EventKind
 from gossipsa.daemon.features.conntrack.sysctls import read_sysctl
 from gossipsa.daemon.features.feature import Feature, MeshFacts
 from gossipsa.errors import KernelError
-from gossipsa.examination import Check, GatewayDigest, Outcome, not_checked
+from gossipsa.findings import Check, GatewayDigest, Outcome, not_checked
 
 if TYPE_CHECKING:
     from gossipsa.daemon.config import Configuration

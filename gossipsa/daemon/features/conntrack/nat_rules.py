@@ -11,7 +11,7 @@ from ipaddress import ip_address, ip_network
 from gossipsa.daemon.doctor.comparison import pool_bounds
 from gossipsa.daemon.doctor.firewall_rules import FirewallRule
 from gossipsa.daemon.doctor.firewall_verdicts import SOURCE_NAT
-from gossipsa.examination import GatewayDigest
+from gossipsa.findings import GatewayDigest
 from gossipsa.identifiers import IpAddress, IpNetwork
 
 _TO = re.compile(r"(?:--to-(?:source|destination|ports)|\b(?:[sd]nat(?: ip6?)?|redirect) to) (\S+)")

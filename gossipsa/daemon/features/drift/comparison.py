@@ -20,7 +20,7 @@ from gossipsa.daemon.features.drift.inventory import (
     Settings,
     values,
 )
-from gossipsa.examination import Check, NotChecked, named, not_checked
+from gossipsa.findings import Check, NotChecked, named, not_checked
 from gossipsa.status import Difference
 
 _CHECKS = {

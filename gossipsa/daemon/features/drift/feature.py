@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from gossipsa.daemon.declarations import Operation
 from gossipsa.daemon.features.feature import Feature, MeshFacts
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
-from gossipsa.examination import Check, Outcome, not_checked
+from gossipsa.findings import Check, Outcome, not_checked
 from gossipsa.status import DriftStatus, GatewayStatus
 
 if TYPE_CHECKING:

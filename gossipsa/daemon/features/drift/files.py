@@ -42,7 +42,7 @@ from gossipsa.daemon.features.drift.inventory import (
     values,
 )
 from gossipsa.daemon.features.drift.loaded import OWN_PREFIX, Listing, loaded_items
-from gossipsa.examination import named
+from gossipsa.findings import named
 
 _OF_CONNECTION = {"proposals": "default", "send_cert": "ifasked", "aggressive": "no"}
 _OF_CHILD = {

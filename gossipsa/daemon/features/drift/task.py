@@ -27,7 +27,7 @@ from gossipsa.daemon.features.drift.vtis import Child, Vtis
 from gossipsa.daemon.features.task import Daemon, Task, Topic
 from gossipsa.daemon.request_boundary import RequestBoundary
 from gossipsa.errors import IkeDaemonError, PeerError
-from gossipsa.examination import named
+from gossipsa.findings import named
 from gossipsa.identifiers import GatewayName
 from gossipsa.status import DriftStatus, GatewayStatus
 

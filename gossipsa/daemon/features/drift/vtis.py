@@ -15,7 +15,7 @@ from gossipsa.daemon.doctor.site_checks import missing_vti
 from gossipsa.daemon.features.drift.inventory import CONNECTION, Inventory, encodable
 from gossipsa.daemon.features.task import Daemon
 from gossipsa.errors import KernelError
-from gossipsa.examination import Finding
+from gossipsa.findings import Finding
 from gossipsa.identifiers import GatewayName
 
 Child = tuple[str, str]

@@ -4,7 +4,7 @@ The owner plays a synthetic client in user space, and sends its ESP to a standby
 serves it with kernel SAs, policies and a client route. Every gateway records where it saw the packets, and
 the owner works out from that where one was lost.
 
-- The owner: `verifier` follows the `schedule`, which also keeps the results, and watches the clients'
+- The owner: `runner` follows the `schedule`, which also keeps the results, and watches the clients'
   `replies`. `drills` runs a `synthetic_client` for each of the `pools` and `carriers`, and `diagnosis` names
   the step that failed and the fix. The `comparison` of the `results` names the gateway.
   For the `own_path`, the owner has a neighbour run the drills.

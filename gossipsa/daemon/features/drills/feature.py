@@ -9,7 +9,7 @@ from gossipsa.daemon.declarations import EventKind, Family, Operation, labelled_
 from gossipsa.daemon.features.drills.health import drill_reasons
 from gossipsa.daemon.features.feature import Feature
 from gossipsa.daemon.health.conditions import Reason
-from gossipsa.examination import Check, Outcome, not_checked
+from gossipsa.findings import Check, Outcome, not_checked
 from gossipsa.status import GatewayStatus, Verification
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from gossipsa.daemon.features.drills.comparison import IGNORED_AS
 from gossipsa.daemon.features.drills.results import DrillCode, shows_outage
 from gossipsa.daemon.finding_codes import acknowledgement
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
-from gossipsa.examination import Check
+from gossipsa.findings import Check
 from gossipsa.plain_text import plural
 from gossipsa.status import DrillResult, GatewayStatus
 

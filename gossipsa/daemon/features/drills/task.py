@@ -6,7 +6,7 @@ import trio
 from msgspec.structs import replace
 
 from gossipsa.daemon.features.drills.exchange import MESSAGES
-from gossipsa.daemon.features.drills.verifier import Verifier
+from gossipsa.daemon.features.drills.runner import Verifier
 from gossipsa.daemon.features.task import Daemon, Task
 from gossipsa.status import GatewayStatus
 

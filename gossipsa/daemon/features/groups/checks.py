@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from gossipsa.backends.addresses.settings import AddressBackendSettings
 from gossipsa.backends.strongswan.files.pool_listing import Pool
 from gossipsa.core.model.settings import AddressSettings
-from gossipsa.examination import Check, Finding, warning
+from gossipsa.findings import Check, Finding, warning
 from gossipsa.identifiers import IpAddress
 
 _SEE = (

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from gossipsa.daemon.features.feature import Feature, MeshFacts
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
 from gossipsa.errors import KernelError
-from gossipsa.examination import Check, GatewayDigest, Outcome
+from gossipsa.findings import Check, GatewayDigest, Outcome
 from gossipsa.status import GatewayStatus
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from typing import Any
 from gossipsa.daemon.doctor.comparison import pool_bounds
 from gossipsa.daemon.features.groups.route_lookups import ROUTES_MAX
 from gossipsa.daemon.finding_codes import Code, acknowledgement
-from gossipsa.examination import Check, Finding, GatewayDigest, RouteDigest, problem, warning
+from gossipsa.findings import Check, Finding, GatewayDigest, RouteDigest, problem, warning
 from gossipsa.identifiers import IpNetwork
 
 

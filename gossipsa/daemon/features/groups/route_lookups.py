@@ -21,7 +21,7 @@ from gossipsa.backends.netlink.routes import (
 )
 from gossipsa.backends.netlink.sockets import RequestSocket
 from gossipsa.daemon.addresses.filtered_link import is_answered
-from gossipsa.examination import RouteDigest
+from gossipsa.findings import RouteDigest
 from gossipsa.identifiers import IpAddress, IpNetwork
 
 ROUTES_MAX, _ROUTERS_MAX = 256, 16

@@ -8,7 +8,7 @@ from gossipsa.backends.strongswan.files.charon_configuration import CharonConfig
 from gossipsa.backends.strongswan.vici.sa_listing import Connections
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon.features.initiation.tunnels import tunnels_of
-from gossipsa.examination import Check, Finding, named, warning
+from gossipsa.findings import Check, Finding, named, warning
 
 
 def check_initiation(

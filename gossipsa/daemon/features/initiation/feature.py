@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from gossipsa.daemon.features.feature import Feature
-from gossipsa.examination import Outcome
+from gossipsa.findings import Outcome
 
 if TYPE_CHECKING:
     from gossipsa.daemon.config import Configuration

@@ -9,7 +9,7 @@ from gossipsa.backends.strongswan.files.configuration_file import read_settings
 from gossipsa.core.model.inputs import FaultsFound, IkeDaemonStarted
 from gossipsa.daemon.features.task import Daemon, Task
 from gossipsa.daemon.finding_codes import Code
-from gossipsa.examination import Check, problem
+from gossipsa.findings import Check, problem
 from gossipsa.status import GatewayStatus
 
 _JOINING = problem(

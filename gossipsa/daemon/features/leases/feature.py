@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from gossipsa.daemon.declarations import Family, labelled_gauge
 from gossipsa.daemon.features.feature import Feature
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
-from gossipsa.examination import Check
+from gossipsa.findings import Check
 from gossipsa.status import GatewayStatus
 
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.features.notify.programs import credentials
 from gossipsa.daemon.features.notify.settings import NotifyProgram
 from gossipsa.daemon.finding_codes import Code
-from gossipsa.examination import Check, Finding, problem, warning
+from gossipsa.findings import Check, Finding, problem, warning
 
 REMEDY = "install the program, or correct its `[[notify]]` and reload gossipsa"
 _UNIT = "gossipsa-notify.service"

@@ -13,7 +13,7 @@ from gossipsa.daemon.features.notify.checks import broken_programs
 from gossipsa.daemon.features.notify.programs import AddressStates
 from gossipsa.daemon.features.task import Daemon, Task
 from gossipsa.daemon.finding_codes import Code
-from gossipsa.examination import Finding
+from gossipsa.findings import Finding
 from gossipsa.status import GatewayStatus
 
 _CHANGES = ("address-held", "address-left", "track-failed", "track-recovered", "draining", "undrained")

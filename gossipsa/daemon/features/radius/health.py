@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
-from gossipsa.examination import Check, named
+from gossipsa.findings import Check, named
 from gossipsa.plain_text import plural
 from gossipsa.status import GatewayStatus, RadiusStatus
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from gossipsa.examination import Check, Finding, warning
+from gossipsa.findings import Check, Finding, warning
 
 if TYPE_CHECKING:
     from gossipsa.daemon.config import Configuration

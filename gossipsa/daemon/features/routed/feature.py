@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from gossipsa.daemon.features.feature import Feature
 from gossipsa.daemon.features.routed.checks import check_routing, is_routed
-from gossipsa.examination import Outcome
+from gossipsa.findings import Outcome
 
 if TYPE_CHECKING:
     from gossipsa.daemon.config import Configuration

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from gossipsa.backends import services
 from gossipsa.daemon.finding_codes import Code
-from gossipsa.examination import Check, Finding, warning
+from gossipsa.findings import Check, Finding, warning
 
 _HOOK = "drain --for-stop"
 _OR_OFF = "If you do not want this drain, set `[gateway] drain_on_stop_ms = 0`"

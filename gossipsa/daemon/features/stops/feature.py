@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from gossipsa.daemon.declarations import EventKind, Operation
 from gossipsa.daemon.features.feature import Feature
 from gossipsa.daemon.features.stops.drain_progress import StopProgress
-from gossipsa.examination import Outcome
+from gossipsa.findings import Outcome
 
 if TYPE_CHECKING:
     from gossipsa.daemon.config import Configuration

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from gossipsa.core.drain import DrainReason
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
 from gossipsa.daemon.health.gateway_reasons import unheard_peers
-from gossipsa.examination import Check
+from gossipsa.findings import Check
 from gossipsa.plain_text import plural
 from gossipsa.status import GatewayStatus
 

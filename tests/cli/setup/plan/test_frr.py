@@ -11,7 +11,7 @@ import pytest
 
 from gossipsa.daemon.doctor import frr
 from gossipsa.daemon.doctor.examine import examine
-from gossipsa.examination import Finding, NotChecked
+from gossipsa.findings import Finding, NotChecked
 from tests.cli.gateway_host import Gateway
 
 BY_ROUTE = "--service-address 198.51.100.1 --address-method route"

@@ -4,7 +4,7 @@ import pytest
 
 from gossipsa.daemon.doctor.firewall_rules import iptables_hooks, nft_hooks
 from gossipsa.daemon.features.conntrack.checks import check_connections, check_tracking_events, compare_nat
-from gossipsa.examination import GatewayDigest
+from gossipsa.findings import GatewayDigest
 
 _NAT = {"192.0.2.100": ("192.0.2.110", "2001:db8::110")}
 _SELECTORS = ("0.0.0.0-255.255.255.255", "10.0.0.0-10.0.255.255", "198.18.0.0-198.18.0.255")

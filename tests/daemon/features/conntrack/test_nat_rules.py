@@ -4,7 +4,7 @@ import pytest
 
 from gossipsa.daemon.doctor.firewall_rules import iptables_hooks
 from gossipsa.daemon.features.conntrack.nat_rules import Fate, fate_of
-from gossipsa.examination import GatewayDigest
+from gossipsa.findings import GatewayDigest
 
 _DIGEST = GatewayDigest(
     unix_s=0,

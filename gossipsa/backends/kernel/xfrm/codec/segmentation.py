@@ -7,7 +7,7 @@ device encrypts.
 
 A packet of n bytes uses at most 1 + n / SEGMENT_BYTES_MIN numbers. Half of the remaining numbers therefore
 become a packet limit, and the other half a byte limit. These limits run out before the numbers do, so
-`fence_renewal` renews them periodically. Without renewal the SA ends early, but never late.
+`limit_renewal` renews them periodically. Without renewal the SA ends early, but never late.
 """
 
 from __future__ import annotations

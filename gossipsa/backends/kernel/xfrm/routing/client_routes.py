@@ -2,7 +2,7 @@
 
 On a route-based gateway, packets are encrypted only because they are routed into an XFRM interface or VTI, so
 the route must lead into the interface of the client's SAs. On a policy-based gateway any route will do, and a
-guard policy drops what the IKE daemon's policies do not match. `route_ways` has the other cases.
+guard policy drops what the IKE daemon's policies do not match. `route_paths` has the other cases.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination
 from gossipsa.backends.kernel.covering_network import destination_of, network_of
 from gossipsa.backends.kernel.repair import Repaired
 from gossipsa.backends.kernel.xfrm.routing.guard_tables import GuardTables
-from gossipsa.backends.kernel.xfrm.routing.route_ways import Lead, Way, way_for
+from gossipsa.backends.kernel.xfrm.routing.route_paths import Lead, Way, way_for
 from gossipsa.backends.kernel.xfrm.routing.routes import EncodedRoute, Routes
 from gossipsa.backends.kernel.xfrm.sad.security_associations import SecurityAssociations
 from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import (

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from gossipsa.core.drain import DrainReason
 from gossipsa.daemon.features.drills.exchange import SILENT
+from gossipsa.daemon.features.drills.runner import Verifier
 from gossipsa.daemon.features.drills.schedule import SETTLE_S
 from gossipsa.daemon.features.drills.settings import VerifySettings
-from gossipsa.daemon.features.drills.verifier import Verifier
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import GatewayInstance
 from tests.daemon.features.drills.test_schedule import SETTINGS, UNANSWERED, WORKS
@@ -45,7 +45,7 @@ class Owner(Verifier):
             keep_failed_drills=lambda drills: setattr(self, "failed", [each.standby for each, _ in drills]),
         )
         monkeypatch.setattr(
-            "gossipsa.daemon.features.drills.verifier.drill_own_path", lambda *_, **__: self._drill(["a"])
+            "gossipsa.daemon.features.drills.runner.drill_own_path", lambda *_, **__: self._drill(["a"])
         )
         monkeypatch.setattr("random.uniform", lambda *_: 1)
         super().__init__(

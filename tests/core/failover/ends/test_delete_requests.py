@@ -159,7 +159,7 @@ def test_only_the_client_can_move_or_end_its_farewell(is_from_client, is_respons
 
 
 def test_farewells_are_paced_and_limited(monkeypatch):
-    monkeypatch.setattr("gossipsa.core.failover.ends.farewells.ENDS_MAX", 2)
+    monkeypatch.setattr("gossipsa.core.failover.ends.delete_requests.ENDS_MAX", 2)
     gateway = ended()
     for seed in (2, 3):
         gateway.farewells.begin(record_of(state=state_of(seed)), may_be_ahead=False, now_ns=NOW)

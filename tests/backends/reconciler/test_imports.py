@@ -9,7 +9,7 @@ import pytest
 from gossipsa.backends.kernel.backend import (
     IkeDatagram,
 )
-from gossipsa.backends.reconciler.hand_over import FAILURES_MAX
+from gossipsa.backends.reconciler.imports import FAILURES_MAX
 from gossipsa.backends.reconciler.requests import REQUESTS_MAX
 from gossipsa.core.model.effects import (
     AdoptClients,

@@ -8,8 +8,8 @@ from random import Random
 import msgspec
 import pytest
 
+from gossipsa.core.failover.ends.delete_requests import Farewells
 from gossipsa.core.failover.ends.ended_sessions import EndedSessions
-from gossipsa.core.failover.ends.farewells import Farewells
 from gossipsa.core.failover.keys.lane_sharing import LaneSharing
 from gossipsa.core.failover.ownership.conflict import PATIENCE_NS
 from gossipsa.core.failover.recovery.departures import Departures
@@ -19,8 +19,8 @@ from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.redirect import Redirect
 from gossipsa.core.failover.state.states import Event, State
 from gossipsa.core.failover.switchover.freezes import Readiness
-from gossipsa.core.failover.switchover.handovers import Handovers
 from gossipsa.core.failover.switchover.reclaim import Reclaim
+from gossipsa.core.failover.switchover.switchovers import Handovers
 from gossipsa.core.failover.takeover.installing import message_ids_for
 from gossipsa.core.model.effects import ActivateClient, RemoveClient, SendIke
 from gossipsa.core.model.failover_messages import (

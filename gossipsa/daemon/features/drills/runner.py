@@ -32,7 +32,7 @@ from gossipsa.daemon.features.drills.schedule import GAP_S, LOST_MAX_S, Schedule
 from gossipsa.daemon.features.drills.settings import VerifySettings, parse_targets
 from gossipsa.daemon.request_boundary import RequestBoundary
 from gossipsa.errors import GossipsaError
-from gossipsa.examination import named
+from gossipsa.findings import named
 from gossipsa.identifiers import Endpoint, GatewayName, IpNetwork
 from gossipsa.status import DrillResult, Verification
 

@@ -3,7 +3,7 @@
 import pytest
 
 from gossipsa.backends.kernel.backend import SaId
-from gossipsa.backends.kernel.xfrm.routing.route_ways import Lead, way_for
+from gossipsa.backends.kernel.xfrm.routing.route_paths import Lead, way_for
 from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import Carrier, TunnelInterface
 from tests.backends.kernel.samples import CLIENT, GATEWAY
 
