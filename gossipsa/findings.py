@@ -15,7 +15,7 @@ NOT_CHECKED_CODE = "not-checked"
 class Check(StrEnum):
     """The subjects of the checks, ordered so that causes come before their effects.
 
-    The previous release discards a whole examination if one of its findings has an unknown subject.
+    The previous version discards a whole examination if one of its findings has an unknown subject.
     """
 
     CONFIGURATION = "configuration"

@@ -8,5 +8,5 @@ at `cluster`, then `host`.
 - Running the product's code: `driver` and `install`.
 - Faults: `faults`, `fault_kinds`, `schedule`, `scenarios`.
 - Finding bugs: `checkers`, `standard`, `campaign`, `shrink`, `kept`, `marks`, `mutations`.
-- Variants: `addresses` (service addresses), `doors` (NAT), `tickets`, `mesh` (membership alone).
+- Variants: `addresses` (service addresses), `tickets`, `mesh` (membership alone).
 """

@@ -118,9 +118,9 @@ class SimulatedPlayground:
         if not host.is_up:
             return {"Start": partial(self._faults.restart_host, name)}
         acts: dict[str, Callable[[], None]] = {"Kill": partial(self._faults.crash_host, name)}
-        acts |= {"Resume": host.go_on} if host.is_paused else {"Pause": host.pause}
+        acts |= {"Resume": host.resume} if host.is_paused else {"Pause": host.pause}
         acts |= (
-            {"Reconnect": lambda: self._faults.mend(self._cuts.pop(name))}
+            {"Reconnect": lambda: self._faults.repair(self._cuts.pop(name))}
             if name in self._cuts
             else {"Cut off": partial(self._cut_off, name)}
         )
@@ -134,7 +134,7 @@ class SimulatedPlayground:
     def _part(self, name: str) -> None:
         """Move a gateway to the other side of a partition between gateways, or back. Clients reach both."""
         self._island ^= {name}
-        self._faults.mend(self._shores)
+        self._faults.repair(self._shores)
         mainland = set(self._cluster.hosts) - self._island
         traffic = MESH_TRAFFIC | {Traffic.IKE}
         self._shores = [

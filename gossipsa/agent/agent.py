@@ -70,21 +70,21 @@ async def _run(settings: ClientSettings, channel: socket.socket) -> None:
         open_changes() as changes,
     ):
         keep_capabilities()
-        helper = ClientAgent(settings, sockets, KeyTeller(channel))
+        agent = ClientAgent(settings, sockets, KeyTeller(channel))
         async with trio.open_nursery() as nursery:
             nursery.start_soon(_end_on_signal, nursery.cancel_scope)
             nursery.start_soon(sockets.run)
-            nursery.start_soon(helper.hear, received)
-            nursery.start_soon(helper.watch)
-            nursery.start_soon(helper.send)
-            nursery.start_soon(helper.tell)
-            nursery.start_soon(follow_changes, changes, helper.look_again)
-            nursery.start_soon(helper.resolve)
+            nursery.start_soon(agent.hear, received)
+            nursery.start_soon(agent.watch)
+            nursery.start_soon(agent.send)
+            nursery.start_soon(agent.tell)
+            nursery.start_soon(follow_changes, changes, agent.look_again)
+            nursery.start_soon(agent.resolve)
             notify_supervisor(os.environ, "READY=1")
             try:
-                await helper.keep()
+                await agent.keep()
             finally:
-                helper.say_goodbye()
+                agent.say_goodbye()
 
 
 class ClientAgent:
@@ -226,7 +226,7 @@ class ClientAgent:
         for connection in tuple(tickets.without_key()):
             key, reason = None, ""
             try:
-                key = await self._keys.key_of(connection.knock.esp_spi, connection.gateway.address)
+                key = await self._keys.key_of(connection.keepalive.esp_spi, connection.gateway.address)
             except KernelError as error:
                 reason = str(error)
             tickets.take_key(connection, key, reason=reason)

@@ -19,7 +19,7 @@ class Connection(msgspec.Struct, frozen=True, kw_only=True):
     """The connection's name in strongSwan's configuration."""
     local: Endpoint
     gateway: Endpoint
-    knock: PinholeKeepalive
+    keepalive: PinholeKeepalive
     inner: tuple[str, ...] = ()
     """This host's virtual IPs."""
 
@@ -61,7 +61,7 @@ def connections_in(message: ViciMessage, *, outgoing: Collection[str] = ()) -> I
                     name=name,
                     local=ike_sa.local,
                     gateway=ike_sa.remote,
-                    knock=PinholeKeepalive(ike_sa.spis, esp_spi),
+                    keepalive=PinholeKeepalive(ike_sa.spis, esp_spi),
                     inner=tuple(map(str, inner)) if isinstance(inner, list) else (),
                 )
 

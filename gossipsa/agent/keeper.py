@@ -25,7 +25,7 @@ class Keeper:
     def __init__(self, *, entropy: Callable[[int], bytes]) -> None:
         key = SigningKey.from_seed(entropy(SIGNING_KEY_BYTES))
         self.tickets = TicketKeeper(key=key, entropy=entropy)
-        self._pinholes = PinholeKeeper(tickets=self.tickets.knocks)
+        self._pinholes = PinholeKeeper(tickets=self.tickets.keepalives)
 
     def name(self, gateways: Iterable[IpAddress]) -> None:
         """Set the configured gateways, which are used in addition to the standbys that gateways report."""
@@ -59,5 +59,5 @@ class Keeper:
     def outlook(self) -> Iterator[tuple[Connection, tuple[IpAddress, ...], StandbyList, TicketView]]:
         """Yield each connection with its pinhole targets, its gateway's standby list and its ticket
         status."""
-        for connection, others, answer in self._pinholes.doors():
+        for connection, others, answer in self._pinholes.pinholes():
             yield connection, others, answer, self.tickets.view(connection)

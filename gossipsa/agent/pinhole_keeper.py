@@ -1,4 +1,4 @@
-"""Schedules the client agent's pinhole keepalives (`knock` in the code). No IO.
+"""Schedules the client agent's pinhole keepalives (`keepalive` in the code). No IO.
 
 The gateway that serves a connection answers a keepalive with the addresses of the connection's standbys. A
 keepalive to a standby opens a pinhole in the client's NAT, through which that standby can send a redirect.
@@ -12,12 +12,12 @@ from functools import lru_cache
 
 from gossipsa.agent.connection import Connection
 from gossipsa.agent.datagram import RETRY_NS, AgentDatagram
-from gossipsa.core.model.pinhole_datagrams import decode_answer, encode_knock
+from gossipsa.core.model.pinhole_datagrams import decode_answer, encode_keepalive
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ipsec.security_association import IkeSpis
 
 _S = 1_000_000_000
-KNOCK_INTERVAL_NS = 20 * _S
+KEEPALIVE_INTERVAL_NS = 20 * _S
 """A NAT may drop a mapping after as little as 30 s without a packet."""
 _ASK_INTERVAL_NS = 60 * _S
 """How often a gateway is asked again once it has listed standbys."""
@@ -46,7 +46,7 @@ class _Kept:
         """The standbys that the gateway listed; None until it answers."""
         self.asked = 0
         self.ask_ns = 0
-        self.knocked: dict[Endpoint, tuple[int, bytes]] = {}
+        self.keepalives: dict[Endpoint, tuple[int, bytes]] = {}
         """For each standby: when the next keepalive is due, and the last payload."""
 
     @property
@@ -54,7 +54,7 @@ class _Kept:
         return bool(self.told)
 
 
-_encoded = lru_cache(maxsize=4096)(encode_knock)
+_encoded = lru_cache(maxsize=4096)(encode_keepalive)
 """Cached, because a branch router may have many connections, and each pass encodes all their keepalives."""
 
 
@@ -85,7 +85,7 @@ class PinholeKeeper:
 
     def see(self, connections: Iterable[Connection]) -> None:
         """Replace the set of connections, keeping the state of those that still exist."""
-        now = {connection.knock.spis: connection for connection in connections}
+        now = {connection.keepalive.spis: connection for connection in connections}
         # A rekey gives an IKE_SA new SPIs, and the name stays.
         rekeyed = {kept.connection.name: kept for spis, kept in self._kept.items() if spis not in now}
         before, self._kept = self._kept, {}
@@ -95,8 +95,8 @@ class PinholeKeeper:
             if (known.gateway, known.local) != (connection.gateway, connection.local):
                 # Ask again at once: a new gateway has other standbys, and a new network has no pinholes.
                 kept.ask_ns = kept.asked = 0
-            if known.local != connection.local or known.knock.spis != connection.knock.spis:
-                kept.knocked = {}
+            if known.local != connection.local or known.keepalive.spis != connection.keepalive.spis:
+                kept.keepalives = {}
             kept.connection = connection
             self._kept[spis] = kept
 
@@ -117,17 +117,17 @@ class PinholeKeeper:
                 kept.asked += 1
                 is_soon = not kept.named and kept.asked < _ASK_SOON
                 kept.ask_ns = now_ns + (_ASK_AGAIN_NS if is_soon else _ASK_INTERVAL_NS)
-                yield AgentDatagram(connection.local, connection.gateway, _encoded(connection.knock))
+                yield AgentDatagram(connection.local, connection.gateway, _encoded(connection.keepalive))
             for pinhole, data, due_ns in self._keepalives(kept):
                 if now_ns >= due_ns:
-                    kept.knocked[pinhole] = now_ns + KNOCK_INTERVAL_NS, data
+                    kept.keepalives[pinhole] = now_ns + KEEPALIVE_INTERVAL_NS, data
                     yield AgentDatagram(connection.local, pinhole, data)
 
     def retry(self, unsent: AgentDatagram, *, now_ns: int) -> None:
         """Schedule an early retry of a keepalive that could not be sent."""
         for kept in self._kept.values():
-            if kept.knocked.get(unsent.destination, (0, b""))[1] == unsent.data:
-                kept.knocked[unsent.destination] = now_ns + RETRY_NS, unsent.data
+            if kept.keepalives.get(unsent.destination, (0, b""))[1] == unsent.data:
+                kept.keepalives[unsent.destination] = now_ns + RETRY_NS, unsent.data
 
     def next_deadline_ns(self) -> int | None:
         """When the next datagram is due; None without connections."""
@@ -136,7 +136,7 @@ class PinholeKeeper:
             deadlines += [due_ns for _, _, due_ns in self._keepalives(kept)]
         return min(deadlines, default=None)
 
-    def doors(self) -> Iterator[tuple[Connection, tuple[IpAddress, ...], StandbyList]]:
+    def pinholes(self) -> Iterator[tuple[Connection, tuple[IpAddress, ...], StandbyList]]:
         """Yield each connection, the addresses of its pinholes, and whether its gateway has answered."""
         for kept in self._kept.values():
             if kept.told is not None:
@@ -149,11 +149,11 @@ class PinholeKeeper:
         """Yield the destination, payload and due time of each keepalive of a connection."""
         connection = kept.connection
         tickets = self._tickets(connection)
-        plain = _encoded(connection.knock)
+        plain = _encoded(connection.keepalive)
         for address in self._gateways(kept):
             pinhole = Endpoint(address, connection.gateway.port)
             data = tickets.get(address, plain)
-            due_ns, said = kept.knocked.get(pinhole, (0, b""))
+            due_ns, said = kept.keepalives.get(pinhole, (0, b""))
             # A changed payload is sent at once.
             yield pinhole, data, due_ns if data == said else 0
 

@@ -17,7 +17,7 @@ import msgspec
 
 from gossipsa.agent.connection import Connection
 from gossipsa.agent.datagram import RETRY_NS, AgentDatagram
-from gossipsa.agent.pinhole_keeper import KNOCK_INTERVAL_NS, may_be_gateway
+from gossipsa.agent.pinhole_keeper import KEEPALIVE_INTERVAL_NS, may_be_gateway
 from gossipsa.core.model.ticket_datagrams import (
     NONCE_BYTES,
     BringTicket,
@@ -40,7 +40,7 @@ from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.wire.signing import SigningKey
 
 _S = 1_000_000_000
-_FETCH_INTERVAL_NS = KNOCK_INTERVAL_NS
+_FETCH_INTERVAL_NS = KEEPALIVE_INTERVAL_NS
 """The interval while there is a ticket. Only a fetch shows that an owner has rebooted and lost the client.
 It is that of the keepalives, so that a laptop's radio wakes once for both.
 """
@@ -178,7 +178,7 @@ class TicketKeeper:
 
     def see(self, connections: Iterable[Connection]) -> None:
         """Replace the set of current connections."""
-        now = {connection.knock.spis: connection for connection in connections}
+        now = {connection.keepalive.spis: connection for connection in connections}
         before, self._kept = self._kept, {}
         for spis, connection in now.items():
             # A ticket names its IKE_SA, so a rekeyed IKE_SA starts without one.
@@ -188,7 +188,7 @@ class TicketKeeper:
                 # The client has moved. Its ticket is still needed if the new owner fails before issuing one.
                 kept.has_moved = kept.has_ticket
                 kept.forget_trials()
-            if (known.gateway, known.knock) != (connection.gateway, connection.knock):
+            if (known.gateway, known.keepalive) != (connection.gateway, connection.keepalive):
                 kept.key, kept.has_asked_for_key = None, False
             if known != connection:
                 kept.fetch_ns = kept.unanswered = kept.refused = 0
@@ -205,7 +205,7 @@ class TicketKeeper:
 
     def take_key(self, connection: Connection, key: Secret | None, *, reason: str = "") -> None:
         """Store a connection's channel key, or the reason why it is unavailable."""
-        kept = self._kept.get(connection.knock.spis)
+        kept = self._kept.get(connection.keepalive.spis)
         if kept is not None and kept.connection == connection:
             kept.key, kept.no_key = key, reason
             # No key and no reason means that the SA was just rekeyed, so look it up again.
@@ -247,7 +247,9 @@ class TicketKeeper:
                 kept.not_before_ns[trial.gateway] = now_ns + _AGAIN_NS
                 resume = sign_resume(self._key, asked=trial.asked, ticket=kept.issued.ticket)
                 connection = kept.connection
-                yield AgentDatagram(connection.local, trial.gateway, encode_clear(connection.knock, resume))
+                yield AgentDatagram(
+                    connection.local, trial.gateway, encode_clear(connection.keepalive, resume)
+                )
 
     def retry(self, unsent: AgentDatagram, *, now_ns: int) -> None:
         """Reschedule a fetch that could not be sent. It does not count as unanswered."""
@@ -274,19 +276,19 @@ class TicketKeeper:
                     deadlines.append(kept.not_before_ns.get(trial.gateway, 0))
         return min(deadlines, default=None)
 
-    def knocks(self, connection: Connection) -> Mapping[IpAddress, bytes]:
+    def keepalives(self, connection: Connection) -> Mapping[IpAddress, bytes]:
         """Return the pinhole keepalive for each gateway that can use the ticket, nearest first."""
-        kept = self._kept.get(connection.knock.spis)
+        kept = self._kept.get(connection.keepalive.spis)
         if kept is None or kept.issued is None or not kept.issued.ticket:
             return {}
         issued = kept.issued
         stand_by = StandBy(owner=issued.owner, has_copies=issued.has_copies, insists=kept.is_owner_silent)
-        data = _encoded(connection.knock, stand_by)
+        data = _encoded(connection.keepalive, stand_by)
         return {place.address: data for place in issued.places}
 
     def view(self, connection: Connection) -> TicketView:
         """Return the status of a connection's ticket."""
-        kept = self._kept.get(connection.knock.spis)
+        kept = self._kept.get(connection.keepalive.spis)
         if kept is None:
             return TicketView()
         if kept.trial is not None and kept.trial.taken_ns is not None and kept.unanswered > 1:
@@ -305,7 +307,7 @@ class TicketKeeper:
         edition = kept.issued.edition if kept.issued is not None else b""
         fetch = FetchTicket(key=self._key.public, edition=edition)
         connection = kept.connection
-        kept.fetched = seal(connection.knock, fetch, key=key, nonce=self._entropy(NONCE_BYTES))
+        kept.fetched = seal(connection.keepalive, fetch, key=key, nonce=self._entropy(NONCE_BYTES))
         return AgentDatagram(connection.local, connection.gateway, kept.fetched)
 
     def _take_ticket(
@@ -383,7 +385,7 @@ def _next_trial(kept: _TicketState, now_ns: int) -> _Trial | None:
 
 
 def _take_outcome(kept: _TicketState, trial: _Trial, result: int, now_ns: int) -> None:
-    if result == Result.CALLING:
+    if result == Result.REDIRECTING:
         taken_ns = now_ns if trial.taken_ns is None else trial.taken_ns
         kept.trial = msgspec.structs.replace(
             trial, until_ns=now_ns + _REDIRECT_WAIT_NS, taken_ns=taken_ns, is_answered=True

@@ -1,4 +1,4 @@
-"""A clock that goes on while the computer sleeps. Whoever waits by it is there as soon as it wakes up."""
+"""A clock that counts the time for which the computer sleeps, so that a due timer fires on waking."""
 
 from __future__ import annotations
 

@@ -16,7 +16,7 @@ from typing import NamedTuple
 from gossipsa.backends.journal import JournalPriorities
 from gossipsa.cli.command_parser import EXIT_USAGE, CommandParser, describe, subcommands
 from gossipsa.cli.common.asking import output_format
-from gossipsa.daemon.process.version import release
+from gossipsa.daemon.process.version import own_version
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.plain_text import plain
 
@@ -223,7 +223,7 @@ def _suggestions() -> dict[str, str]:
 
 class _PrintVersion(argparse.Action):
     def __call__(self, parser: argparse.ArgumentParser, *_: object) -> None:
-        print(f"gossipsa {release()}")
+        print(f"gossipsa {own_version()}")
         parser.exit()
 
 

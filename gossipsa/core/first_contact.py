@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from gossipsa.core.membership_changes import MembershipChanges
 from gossipsa.core.mesh.contacts import Contacts
-from gossipsa.core.mesh.introductions import Answered, CallKind, Introductions
+from gossipsa.core.mesh.introductions import Answered, AttemptKind, Introductions
 from gossipsa.core.mesh.mesh_message import OfferTrust
 from gossipsa.core.mesh.mesh_port import MeshPort, whence
 from gossipsa.core.mesh.mesh_view import MeshView
@@ -102,13 +102,13 @@ class FirstContact:
                 answered = self._introductions.hear_answer(data, source, now_ns=now_ns)
                 if answered is not None:
                     self._met(answered.name, answered.endpoint)
-                    if answered.kind is not CallKind.ONCE:
+                    if answered.kind is not AttemptKind.ONCE:
                         self._join_with_trust(answered, channel, now_ns)
                     self._resend_hello(answered.name, answered.endpoint, channel, now_ns)
             case introduction.STRANGER if source is not None:
                 name = self._sessions.greeted(introduction.ephemeral_of_notice(data))
                 if name is not None:
-                    self._introductions.call(source, now_ns=now_ns)
+                    self._introductions.introduce(source, now_ns=now_ns)
                     self.tick(now_ns=now_ns)
             case introduction.TRUST:
                 self._trust.hear_unsealed(data[2:], now_ns=now_ns)

@@ -142,7 +142,7 @@ class Gateway:
             outbox=self._outbox,
             random=random,
             entropy=entropy,
-            called_owners=called_owners,
+            redirected_owners=called_owners,
         )
         store = self._clients.store
         replicator = self._replicator = self._clients.replicator
@@ -167,7 +167,7 @@ class Gateway:
             swim=self._swim,
             mesh=self._mesh,
             port=self._port,
-            partners=self._replica_set,
+            replica_set=self._replica_set,
             trust=self._trust,
             clients=self._clients,
             outbox=self._outbox,
@@ -190,7 +190,7 @@ class Gateway:
             swim=self._swim,
             mesh=self._mesh,
             port=self._port,
-            emptying=self._drain_state,
+            drain=self._drain_state,
             replicator=replicator,
             store=store,
             clients=self._clients,
@@ -391,7 +391,7 @@ class Gateway:
             case inputs.DrainRequested(draining=draining):
                 self._drain_state.drain(draining=draining)
                 if event.reconnect or not draining:
-                    self._clients.reconnect_unmovable(is_wanted=draining)
+                    self._clients.reconnect_unprotected(is_wanted=draining)
                 self._apply_drain_state(now_ns)
             case StopDrainRequested(is_final=True):
                 self._clients.release_silent(now_ns=now_ns)

@@ -26,7 +26,7 @@ class MembershipChanges:
         swim: Swim,
         mesh: MeshView,
         port: MeshPort,
-        partners: ReplicaSet,
+        replica_set: ReplicaSet,
         trust: TrustKeeper,
         clients: Clients,
         outbox: Outbox,
@@ -34,7 +34,7 @@ class MembershipChanges:
         self._swim = swim
         self._mesh = mesh
         self._port = port
-        self._replica_set = partners
+        self._replica_set = replica_set
         self._trust = trust
         self._clients = clients
         self._outbox = outbox
@@ -126,8 +126,8 @@ class MembershipChanges:
             case swim_events.MetadataChanged(name=name):
                 self._replica_set.look_at(name)
             case swim_events.MemberHalfDead(name=name, closed=closed):
-                ways = ", ".join(way.text for way in closed)
-                self._outbox.report("gateway-half-dead", gateway=name, detail=f"blocked: {ways}")
+                paths = ", ".join(path.text for path in closed)
+                self._outbox.report("gateway-half-dead", gateway=name, detail=f"blocked: {paths}")
                 self._replica_set.look_at(name)
             case swim_events.MemberWhole(name=name):
                 self._outbox.report("gateway-whole", gateway=name)
@@ -158,11 +158,11 @@ class MembershipChanges:
                 self._port.forget_boot(name, boot)
             case swim_events.Stalled(late_ns=late_ns):
                 self._outbox.report("stalled", detail=f"the event loop ran {late_ns / 1e6:.0f} ms late")
-                self._clients.stood_still(late_ns)
+                self._clients.stalled(late_ns)
 
     def _stand_down(self, name: GatewayName, now_ns: int) -> None:
         """The mesh has expelled this gateway, so a silent member is not dead: take nothing over from it."""
-        self._clients.drop_kept(now_ns=now_ns)
+        self._clients.drop_copies(now_ns=now_ns)
         self._clients.gateway_unreachable(name, now_ns=now_ns)
 
     def _withdraw_from_mesh(self, now_ns: int) -> None:
@@ -170,7 +170,7 @@ class MembershipChanges:
 
         This gateway's own clients stay served.
         """
-        self._clients.drop_kept(now_ns=now_ns)
+        self._clients.drop_copies(now_ns=now_ns)
         for name in self._swim.members:
             self._clients.gateway_lost(name, now_ns=now_ns)
         self._port.fall_silent()

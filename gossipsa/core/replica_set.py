@@ -93,12 +93,12 @@ class ReplicaSet:
         shards = self._placement.choose(candidates)
         moved = self._replicator.place(
             shards,
-            alive=self._mesh.live_holders(),
+            alive=self._mesh.live_instances(),
             reserves=self._placement.reserves,
-            emptied=(candidate.holder for candidate in candidates if candidate.draining),
+            draining=(candidate.instance for candidate in candidates if candidate.draining),
         )
         if moved:
-            names = sorted({holder.gateway for replicas in shards for holder in replicas})
+            names = sorted({replica.gateway for replicas in shards for replica in replicas})
             self._swim.check_streams(names)
             self._replicas = tuple(names)
             self._outbox.report(

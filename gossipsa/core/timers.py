@@ -107,7 +107,7 @@ class Backlog:
         self._jobs.setdefault(job, {}).update(dict.fromkeys(clients))
         self._do_some(job, now_ns)
 
-    def go_on(self, *, now_ns: int) -> None:
+    def resume(self, *, now_ns: int) -> None:
         """Run the next batch of the oldest job."""
         if self._jobs:
             self._do_some(next(iter(self._jobs)), now_ns)

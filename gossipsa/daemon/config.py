@@ -34,7 +34,7 @@ from gossipsa.core.model.settings import (
 )
 from gossipsa.core.swim.settings import PROFILES, SwimSettings
 from gossipsa.daemon.features.conntrack.settings import ConnectionSettings
-from gossipsa.daemon.features.drills.settings import VerifySettings, take_verify
+from gossipsa.daemon.features.drills.settings import DrillSettings, take_drill_settings
 from gossipsa.daemon.features.notify.settings import NotifyProgram, take_program
 from gossipsa.daemon.features.radius.settings import RadiusSettings
 from gossipsa.daemon.features.stops.drain_progress import STOP_LIMIT_MAX_S
@@ -204,7 +204,7 @@ class Configuration:
     There is no authentication, so restrict access with a firewall. If this is not set, metrics are available
     only from `gossipsa metrics`."""
     log: LogConfiguration = field(metadata=holds(Table("log", _take_log), reloads=True))
-    address_means: AddressBackendSettings = field(
+    address_backend: AddressBackendSettings = field(
         default_factory=AddressBackendSettings, metadata=holds(Table("addresses"))
     )
     """How this host attracts the traffic for the service addresses that it holds."""
@@ -223,8 +223,8 @@ class Configuration:
         default=(), metadata=holds(Table("notify", take_program, repeated=True), reloads=True)
     )
     """The programs that run when a service address moves."""
-    verify: VerifySettings = field(
-        default_factory=VerifySettings, metadata=holds(Table("verify", take_verify), reloads=True)
+    verify: DrillSettings = field(
+        default_factory=DrillSettings, metadata=holds(Table("verify", take_drill_settings), reloads=True)
     )
     """The failover drills of this gateway's clients."""
     radius: RadiusSettings = field(
@@ -379,10 +379,10 @@ def _take_dependent(tables: Mapping[str, ConfigTable], values: dict[str, Any]) -
 
     values["xfrm"] = None if is_memory else _take_xfrm(kernel, ike_port=ike_port)
     _refuse_unused(kernel, 'backend = "xfrm"')
-    values["gateway.addresses"], values["address_means"] = _take_addresses(
+    values["gateway.addresses"], values["address_backend"] = _take_addresses(
         tables["addresses"], is_memory=is_memory
     )
-    groups = values["address_means"].group
+    groups = values["address_backend"].group
     for address in (each.address for group in groups for each in group.members):
         if address in (listen.address, advertise.address, *local):
             raise tables["addresses"].error(
@@ -402,7 +402,7 @@ def _pair_addresses(
     """Complete the configured IKE addresses from the mesh addresses and the host's addresses.
 
     IKE is taken to pass the same NAT as the mesh. `addresses` may name either side of that NAT, because
-    earlier releases had only this one setting.
+    earlier versions had only this one setting.
     """
     # Loads pyroute2, as the kernel's settings do.
     from gossipsa.backends.kernel import host_addresses  # noqa: PLC0415
@@ -419,7 +419,7 @@ def _take_addresses(
     addresses: ConfigTable, *, is_memory: bool
 ) -> tuple[AddressSettings, AddressBackendSettings]:
     service_addresses = _take_service_addresses(addresses, _DemoAddresses if is_memory else AddressSettings)
-    address_means = addresses.take_settings(
+    address_backend = addresses.take_settings(
         AddressBackendSettings(),
         exclude=frozenset({"by", "command", "linked", "nat", "group"}),
         group=take_groups(addresses),
@@ -429,13 +429,13 @@ def _take_addresses(
         command=addresses.take_texts("command"),
     )
     if is_memory and (
-        address_means.companions or (service_addresses.has_any and address_means.by == "route")
+        address_backend.companions or (service_addresses.has_any and address_backend.by == "route")
     ):
         raise addresses.error(
             "", '`group`, `linked`, `nat` and by = "route" need [kernel] backend = "xfrm"; remove them'
         )
     with addresses.checking():
-        return with_groups(service_addresses, address_means), address_means
+        return with_groups(service_addresses, address_backend), address_backend
 
 
 class _DemoAddresses(AddressSettings, frozen=True):

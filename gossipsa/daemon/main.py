@@ -23,7 +23,7 @@ import trio
 from gossipsa.backends.ike_daemon import IkeDaemon
 from gossipsa.backends.kernel.architecture import require_supported
 from gossipsa.backends.kernel.backend import Kernel
-from gossipsa.backends.memory.ike_daemon import DirectInstall
+from gossipsa.backends.memory.ike_daemon import MemoryIkeDaemon
 from gossipsa.backends.strongswan.files.configuration_file import read_settings
 from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.config import Configuration
@@ -151,7 +151,7 @@ async def _serve(
     task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     await service.run(stop, task_status=task_status)
-    notify_supervisor(os.environ, successor.farewell())
+    notify_supervisor(os.environ, successor.exit_notification())
     everything.cancel()
 
 
@@ -255,7 +255,7 @@ def open_ike_daemon(
         ConfigurationError: the HA socket cannot be opened.
     """
     if configuration.charon is None:
-        return DirectInstall(kernel)
+        return MemoryIkeDaemon(kernel)
     from gossipsa.backends.ha_guard.protection import inspect_protection  # noqa: PLC0415
     from gossipsa.backends.strongswan.adapter import Charon  # noqa: PLC0415
 

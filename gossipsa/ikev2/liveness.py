@@ -85,7 +85,7 @@ def encode_liveness_probe(
     )
 
 
-def is_sign_of_life(datagram: bytes, *, spi_i: bytes) -> bool:
+def is_probe_response(datagram: bytes, *, spi_i: bytes) -> bool:
     """Return True for any well-formed response to the probe with this SPI.
 
     An error notify, a cookie request and an accepted proposal all count. Never raises.

@@ -4,12 +4,12 @@ A release runs beside the previous one, which skips what it does not know:
 
 - To add a field, append it to its `Value`, with a default that means the earlier behaviour. The previous
   release drops the field, also from a record that it passes on.
-- To add a message, give it an unused tag. The previous release skips it and never answers.
+- To add a message, give it an unused tag. The previous version skips it and never answers.
 - An unknown enum member makes a whole message invalid, so it needs a new field or message.
 - If a sender has to know whether the receiver takes part, add a bit here, and test `Session.capabilities`.
   The next release deletes that test, but goes on announcing the bit.
 
-Only HYBRID is tested now, since the previous release has all the others.
+Only HYBRID is tested now, since the previous version has all the others.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """MessagePack encoding of all values that gateways exchange.
 
 Values are msgspec structs, encoded as arrays. Decoding rejects wrong types and lengths, and skips trailing
-fields that a later release has added (see `capabilities`).
+fields that a later version has added (see `capabilities`).
 """
 
 from __future__ import annotations

@@ -80,8 +80,8 @@ class Host:
         self.delay_ns = 0
         self.serves: IpAddress | None = None
         self.seen: dict[GatewayName, str] = {}
-        self.boots_seen: dict[GatewayName, BootId] = {}
-        self.boots = 0
+        self.starts_seen: dict[GatewayName, BootId] = {}
+        self.starts = 0
         self.boot = BootId(bytes(BOOT_ID_BYTES))
         self.core: ServiceAddresses | None = None
         self.outbox = Outbox()
@@ -128,10 +128,10 @@ class Host:
     def ike_addresses(self, name: GatewayName) -> tuple[IpAddress, ...]:
         return (self.lan.hosts[name].fixed,)
 
-    def holder(self, name: GatewayName) -> GatewayInstance | None:
+    def instance(self, name: GatewayName) -> GatewayInstance | None:
         return GatewayInstance(name, self.lan.hosts[name].boot) if name in self.seen else None
 
-    def place_together(self, takers: object) -> None:
+    def place_together(self, standbys: object) -> None:
         """Do nothing: replication is not simulated."""
 
     def is_released(self, client: object) -> bool:
@@ -150,7 +150,7 @@ class Host:
     def start(self) -> None:
         """Boot, keeping any addresses that are on the interface."""
         self.is_on = True
-        self.boots += 1
+        self.starts += 1
         self.wake_ns = None
         self.boot = BootId(self.lan.random.randbytes(BOOT_ID_BYTES))
         self.seen = {}
@@ -326,12 +326,14 @@ class Lan:
             and any(known.address == address and known.state is AddressState.HELD for known in host.core)
         ]
 
-    def note_taken(self, taker: Host, address: IpAddress) -> None:
+    def note_taken(self, standby: Host, address: IpAddress) -> None:
         """Add to `stolen` if another gateway has the address and a running IKE daemon."""
         for other in self.hosts.values():
             is_served = other.is_on and other.has_charon and address in other.has
-            if other is not taker and is_served and other.core is not None:
-                self.stolen.append(f"{self.now_ns / S:.3f} s: {taker.name} took {address} from {other.name}")
+            if other is not standby and is_served and other.core is not None:
+                self.stolen.append(
+                    f"{self.now_ns / S:.3f} s: {standby.name} took {address} from {other.name}"
+                )
 
     def _at(self, address: IpAddress) -> Host | None:
         for host in self.hosts.values():
@@ -365,13 +367,13 @@ class Lan:
         host, there = self.hosts[one], self.hosts[other]
         if host.core is None or (state == "alive") is not self.connected(host, there):
             return
-        if state == "alive" and host.is_live(other) and host.boots_seen.get(other) != there.boot:
+        if state == "alive" and host.is_live(other) and host.starts_seen.get(other) != there.boot:
             # The gateway restarted before it was declared dead.
-            host.seen[other], host.boots_seen[other] = state, there.boot
+            host.seen[other], host.starts_seen[other] = state, there.boot
             host.run(lambda core, now_ns: core.gateway_restarted(other, now_ns=now_ns))
         if host.seen.get(other) == state:
             return
-        host.seen[other], host.boots_seen[other] = state, there.boot
+        host.seen[other], host.starts_seen[other] = state, there.boot
         match state:
             case "alive":
                 host.run(lambda core, now_ns: core.gateway_alive(other, now_ns=now_ns))

@@ -267,7 +267,7 @@ class ServiceCluster(Cluster):
         other = self.hosts[self._served_by[client]]
         if other is host or not self.serves(other, self.clients[client]):
             return False
-        known = self.holders()[client].get(host.name)
+        known = self.records()[client].get(host.name)
         # A client that was just found in the IKE daemon has no complete record yet.
         has_record = known is not None and known.role == "owner" and bool(known.inbound_spis)
         if not has_record or host.process is None or other not in self.running():
@@ -323,7 +323,7 @@ class ServiceCluster(Cluster):
             # The client's packets go elsewhere, whatever is announced.
             return False
         # The IKE daemon's session may be stale. Only a record lets the host redirect the client.
-        is_known = self._served_by[client.name] == host.name or host.name in self.holders()[client.name]
+        is_known = self._served_by[client.name] == host.name or host.name in self.records()[client.name]
         # If the holder's kernel refuses requests, no other gateway can step in.
         return self.hosts[host.name].is_here(address) and is_known and not any(host.refusals.values())
 

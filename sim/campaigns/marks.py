@@ -93,10 +93,10 @@ def watched(marks: Iterable[str], *, without: str | None = None) -> Iterator[set
     changed: list[tuple[FunctionType, CodeType]] = []
     step = ClientContexts._step
 
-    def noting_step(cases: ClientContexts, case: ClientContext, event: Event) -> bool:
-        if (case.state, event) in entries:
-            reached.add(entries[case.state, event])
-        return step(cases, case, event)
+    def noting_step(contexts: ClientContexts, context: ClientContext, event: Event) -> bool:
+        if (context.state, event) in entries:
+            reached.add(entries[context.state, event])
+        return step(contexts, context, event)
 
     try:
         for path, marks_of_path in by_path.items():

@@ -25,6 +25,7 @@ from sim.faults.kinds import (
     copies_beside_tickets,
     draw_deferral,
     draw_fault,
+    failback_after_ns,
     forwarding_slots,
     forwards_early,
     has_service_addresses,
@@ -34,7 +35,6 @@ from sim.faults.kinds import (
     import_delay_max_ns,
     inflict,
     quirks_of,
-    returns_after_ns,
     shares_lanes,
 )
 from sim.faults.schedule import Fault, Schedule
@@ -166,7 +166,7 @@ def prepare_schedule(schedule: Schedule, seed: int, *, later: Collection[str] = 
     later_ns = base.takeover.hold_retry_ns - _SHORT_TIMERS.takeover.hold_retry_ns
     takeover = msgspec.structs.replace(
         base.takeover,
-        return_after_ns=returns_after_ns(schedule),
+        return_after_ns=failback_after_ns(schedule),
         return_interval_ns=0 if import_delay_max_ns(schedule) else _PACED_RETURN_NS,
         installs_at_once_max=forwarding_slots(schedule) or _CLUSTER.takeover.installs_at_once_max,
     )

@@ -31,15 +31,15 @@ class ClientsAreServed(Checker):
 
     def sample(self) -> None:
         bound_ns = self.patience.served_again_ns
-        holders: dict[str, dict[str, ClientStatus]] | None = None
+        records: dict[str, dict[str, ClientStatus]] | None = None
         for client in self.cluster.clients.values():
             served_ns = client.served_ns
             if self.now_ns - served_ns <= self._silence_ns:
                 self._servable_since_ns.pop(client.name, None)
                 continue
-            if holders is None:
-                holders = self.cluster.holders()
-            able = able_gateways(self.cluster, client, holders[client.name])
+            if records is None:
+                records = self.cluster.records()
+            able = able_gateways(self.cluster, client, records[client.name])
             if not able:
                 self._servable_since_ns.pop(client.name, None)
                 continue

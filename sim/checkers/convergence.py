@@ -29,8 +29,8 @@ class Convergence(Checker):
             return
         self._sampled_ns = self.now_ns
         copies = self._copies()
-        for client, holders in self.cluster.holders().items():
-            if any(self._is_copied(entry, holders, copies) for entry in holders.values()):
+        for client, records in self.cluster.records().items():
+            if any(self._is_copied(entry, records, copies) for entry in records.values()):
                 self._copied_ns[client] = self.now_ns
 
     def settle(self) -> None:
@@ -40,13 +40,13 @@ class Convergence(Checker):
             alive = {member.name for member in status.members if member.state == "alive"} | {name}
             if alive != names:
                 raise self.violated(f"{name} sees {', '.join(sorted(alive))} alive")
-        holders = self.cluster.holders()
+        records = self.cluster.records()
         for client in self.cluster.clients.values():
-            owners = [name for name, entry in holders[client.name].items() if entry.role == "owner"]
+            owners = [name for name, entry in records[client.name].items() if entry.role == "owner"]
             gateway = self.cluster.gateway_of(client).name
-            able = able_gateways(self.cluster, client, holders[client.name])
+            able = able_gateways(self.cluster, client, records[client.name])
             if self.patience.may_lose_clients and not (
-                able and can_be_owned(self.cluster, client, holders[client.name])
+                able and can_be_owned(self.cluster, client, records[client.name])
             ):
                 continue
             if owners != [gateway]:
@@ -54,17 +54,17 @@ class Convergence(Checker):
                     client.name, f"{client.name} talks to {gateway}; its owner is {owners or 'no gateway'}"
                 )
             elif self.now_ns - self._copied_ns.get(client.name, 0) > _RECENT_NS:
-                acknowledged = holders[client.name][gateway].acknowledged
+                acknowledged = records[client.name][gateway].acknowledged
                 raise self.violated(f"{client.name} has only {acknowledged} acknowledged copies")
 
     @staticmethod
-    def _is_copied(owned: ClientStatus, holders: dict[str, ClientStatus], copies: int) -> bool:
+    def _is_copied(owned: ClientStatus, records: dict[str, ClientStatus], copies: int) -> bool:
         """Return whether this is an owner's record of which `copies` replicas have the current state."""
         if owned.role != "owner" or owned.acknowledged < copies:
             return False
         same = [
             entry
-            for name, entry in holders.items()
+            for name, entry in records.items()
             if name in owned.replicas
             and (entry.epoch, entry.ike_spis, entry.inbound_spis)
             == (owned.epoch, owned.ike_spis, owned.inbound_spis)

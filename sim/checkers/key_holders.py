@@ -42,7 +42,7 @@ class KeyHoldersAreFew(Checker):
         for gateway, entries in statuses.items():
             for entry in entries:
                 held.setdefault(entry.client, {})[gateway] = entry
-        allowed_ns = {client: self._allowed_ns(holders, set(statuses)) for client, holders in held.items()}
+        allowed_ns = {client: self._allowed_ns(records, set(statuses)) for client, records in held.items()}
         self._since_ns = {
             client: self._since_ns.get(client, self.now_ns)
             for client, longest_ns in allowed_ns.items()
@@ -52,15 +52,15 @@ class KeyHoldersAreFew(Checker):
             if self.now_ns - since_ns > (allowed_ns[client] or 0):
                 raise self.violated(f"{', '.join(held[client])} hold the record of {client[:8]}")
 
-    def _allowed_ns(self, holders: dict[str, ClientStatus], running: set[str]) -> int | None:
+    def _allowed_ns(self, records: dict[str, ClientStatus], running: set[str]) -> int | None:
         """Return how long these gateways may keep the record; None for as long as the client exists."""
         settings = self.cluster.settings
         holders_max = settings.replication.replicas + 1 + bool(settings.takeover.return_after_ns)
-        owners = [gateway for gateway, entry in holders.items() if entry.role == "owner"]
+        owners = [gateway for gateway, entry in records.items() if entry.role == "owner"]
         if owners:
-            named = {owners[-1], *holders[owners[-1]].replicas}
-            return None if len(holders) <= holders_max and named.issuperset(holders) else _IN_TRANSIT_NS
-        is_awaited = all(entry.role != "replica" or entry.owner not in running for entry in holders.values())
+            named = {owners[-1], *records[owners[-1]].replicas}
+            return None if len(records) <= holders_max and named.issuperset(records) else _IN_TRANSIT_NS
+        is_awaited = all(entry.role != "replica" or entry.owner not in running for entry in records.values())
         is_routed = not settings.forwards_early and bool(self.cluster.address_holders())
         hold_ns = settings.takeover.hold_ns * (_ROUTED_HOLDS if is_routed else 1)
         return _IN_TRANSIT_NS + (hold_ns if is_awaited else 0)

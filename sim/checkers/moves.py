@@ -197,7 +197,7 @@ class MovedOncePerFailure(Checker):
         if self.now_ns < _ALL_STARTED_NS:
             return
         for name, move in tuple(self._unconfirmed.items()):
-            record = self.cluster.holders()[name].get(move.destination)
+            record = self.cluster.records()[name].get(move.destination)
             if record is not None and record.role == "owner":
                 del self._unconfirmed[name]
         for client in self.cluster.clients.values():

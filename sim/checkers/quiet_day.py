@@ -15,7 +15,7 @@ class DayIsQuiet(Checker):
         self._replicas: dict[str, frozenset[str]] = {}
 
     def sample(self) -> None:
-        for name, by_gateway in self.cluster.holders().items():
+        for name, by_gateway in self.cluster.records().items():
             if self._replicas.setdefault(name, frozenset(by_gateway)) != by_gateway.keys():
                 raise self.violated(f"the copies of {name} have moved")
             if self.cluster.clients[name].session.state.ike_sa.message_id_responder:

@@ -10,9 +10,9 @@ from sim.checkers.checker import Checker, Patience
 from sim.engine.observations import (
     ClientConnected,
     ClientForgotten,
+    DrainChanged,
     EventReported,
     FaultInjected,
-    GatewayEmptied,
     Observation,
 )
 from sim.engine.virtual_clock import SECOND_NS
@@ -36,7 +36,7 @@ class _Safe:
     client: str
     """The client ID. A client that was rediscovered before its record arrived has had two."""
     version: _Version
-    holders: dict[str, BootId]
+    instances: dict[str, BootId]
     owned_ns: int
     """When the client last had an owner."""
     first_boots: dict[str, BootId]
@@ -57,12 +57,12 @@ class RecordsSurvive(Checker):
     - With lifetimes, a standby may give a silent client up earlier. `SessionsAreKept` judges that.
     """
 
-    observes = (ClientConnected, ClientForgotten, EventReported, FaultInjected, GatewayEmptied)
+    observes = (ClientConnected, ClientForgotten, EventReported, FaultInjected, DrainChanged)
 
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
         super().__init__(cluster, patience)
         self._safe: dict[str, _Safe] = {}
-        self._emptied: set[str] = set()
+        self._draining: set[str] = set()
         self._ended: set[str] = set()
         """The clients that an IKE daemon has deleted since the last sample. Its gossipsa may not know yet."""
 
@@ -76,13 +76,13 @@ class RecordsSurvive(Checker):
                 self._safe = {name: it for name, it in self._safe.items() if it.client != observation.client}
         elif isinstance(observation, FaultInjected):
             if observation.fault == "gossipsa-started":
-                self._emptied.discard(observation.node)
-        elif isinstance(observation, GatewayEmptied) and observation.ends:
-            self._emptied.discard(observation.gateway)
-        elif isinstance(observation, GatewayEmptied):
-            self._emptied.add(observation.gateway)
+                self._draining.discard(observation.node)
+        elif isinstance(observation, DrainChanged) and observation.ends:
+            self._draining.discard(observation.gateway)
+        elif isinstance(observation, DrainChanged):
+            self._draining.add(observation.gateway)
             for safe in self._safe.values():
-                safe.holders.pop(observation.gateway, None)
+                safe.instances.pop(observation.gateway, None)
 
     def sample(self) -> None:
         boots = {
@@ -90,46 +90,46 @@ class RecordsSurvive(Checker):
         }
         running = {host.name for host in self.cluster.running()}
         ended, self._ended = self._ended, set()
-        for client, holders in self.cluster.holders().items():
-            for owner, entry in holders.items():
+        for client, records in self.cluster.records().items():
+            for owner, entry in records.items():
                 if entry.role == "owner" and client not in ended:
-                    self._note(client, owner, holders, boots)
+                    self._note(client, owner, records, boots)
             safe = self._safe.get(client)
             if safe is None or self.cluster.clients[client].is_terminated:
                 continue
-            if any(entry.role == "owner" for entry in holders.values()):
+            if any(entry.role == "owner" for entry in records.values()):
                 safe.owned_ns = self.now_ns
-            elif self._has_moved_unseen(safe, holders):
+            elif self._has_moved_unseen(safe, records):
                 del self._safe[client]
                 continue
-            living = [name for name, boot in safe.holders.items() if boots.get(name) == boot]
+            living = [name for name, boot in safe.instances.items() if boots.get(name) == boot]
             for name in living:
-                is_kept = name in holders and holders[name].client == safe.client
+                is_kept = name in records and records[name].client == safe.client
                 if is_kept and not self.cluster.settings.replication.replicas:
                     # Without replicas nothing is acknowledged. An owner that loses a client's SAs turns its
                     # record into a ticket's, which starts a new sequence.
-                    is_kept = holders[name].role == "owner"
-                kept = _version(holders[name]) if is_kept else safe.version
+                    is_kept = records[name].role == "owner"
+                kept = _version(records[name]) if is_kept else safe.version
                 # A restarted gateway may have rediscovered the client under a lower epoch.
                 if kept[:2] == safe.version[:2] and kept < safe.version:
                     raise self.violated(f"{name} has an older record of {client} than it acknowledged")
             held_ns = self.cluster.settings.takeover.hold_ns - _LEAVING_NS
-            if holders or not living or self.now_ns - safe.owned_ns > held_ns:
+            if records or not living or self.now_ns - safe.owned_ns > held_ns:
                 continue
             if (
                 running.issuperset(living)
                 and not self._has_stale_session(client)
                 # A gateway that could not serve the client may have left it to the stalled one.
-                and not self.cluster.stands_still_with(client)
+                and not self.cluster.is_stalled_with(client)
             ):
                 text = f"the record of {client} is lost, though {', '.join(living)} kept running"
                 self.object_for(client, text)
 
     def _note(
-        self, client: str, owner: str, holders: dict[str, ClientStatus], boots: dict[str, BootId]
+        self, client: str, owner: str, records: dict[str, ClientStatus], boots: dict[str, BootId]
     ) -> None:
         """Update what must survive from the owner's current record."""
-        entry = holders[owner]
+        entry = records[owner]
         version = _version(entry)
         known = self._safe.get(client)
         if known is not None and version < known.version:
@@ -140,7 +140,7 @@ class RecordsSurvive(Checker):
             and self.cluster.gateway_of(self.cluster.clients[client]).name == owner
         )
         is_copied = entry.acknowledged >= self.cluster.settings.replication.replicas
-        before = known.holders if known is not None and known.version == version else {}
+        before = known.instances if known is not None and known.version == version else {}
         if is_copied or is_new_owner:
             names = [owner]
             if is_copied:
@@ -150,26 +150,26 @@ class RecordsSurvive(Checker):
                     for name in entry.replicas
                     if entry.acknowledged == len(entry.replicas)
                     or name in before
-                    or (name in holders and _version(holders[name]) == version)
+                    or (name in records and _version(records[name]) == version)
                 ]
             # A replica that has started since this version appeared has no copy yet, even if the owner does
             # not know that.
             first_boots = known.first_boots if known is not None and known.version == version else boots
-            found = first_boots | before | {name: boots[name] for name in holders if name in boots}
-            kept = {name: found[name] for name in names if name in found and name not in self._emptied}
+            found = first_boots | before | {name: boots[name] for name in records if name in boots}
+            kept = {name: found[name] for name in names if name in found and name not in self._draining}
             self._safe[client] = _Safe(entry.client, version, kept, self.now_ns, first_boots)
-        elif known is not None and owner in known.holders:
+        elif known is not None and owner in known.instances:
             # The record has other replicas now, and copies beyond k are dropped.
-            present = [name for name in entry.replicas if name in holders and name not in self._emptied]
-            kept = {name: boots[name] for name in present if _version(holders[name]) >= known.version}
+            present = [name for name in entry.replicas if name in records and name not in self._draining]
+            kept = {name: boots[name] for name in present if _version(records[name]) >= known.version}
             if len(kept) >= self.cluster.settings.replication.replicas:
-                known.holders = kept | {owner: boots[owner]}
+                known.instances = kept | {owner: boots[owner]}
 
-    def _has_moved_unseen(self, safe: _Safe, holders: dict[str, ClientStatus]) -> bool:
+    def _has_moved_unseen(self, safe: _Safe, records: dict[str, ClientStatus]) -> bool:
         """Return whether a copy is from a later owner, which died before a sample could see it."""
         return any(
             entry.client == safe.client and _version(entry)[:2] > safe.version[:2]
-            for entry in holders.values()
+            for entry in records.values()
         )
 
     def _has_stale_session(self, name: str) -> bool:

@@ -44,7 +44,7 @@ class Links:
 
         Args:
             until_ns: when the client moved to `other`. Later time counts only if the link was up ever since
-                `at_ns`, because an owner then sends its final numbers with the handover. None if `other` is
+                `at_ns`, because an owner then sends its final numbers with the switchover. None if `other` is
                 a former owner, which only has to learn of the new one.
             late_ns: extra time for a lossy network.
         """

@@ -9,33 +9,33 @@ from sim.world.habits import REFUSING_REKEYS
 from sim.world.host import Host
 
 
-def able_gateways(cluster: Cluster, client: Client, holders: dict[str, ClientStatus]) -> list[str]:
+def able_gateways(cluster: Cluster, client: Client, records: dict[str, ClientStatus]) -> list[str]:
     """Return the gateways that could serve the client. If its own has the SAs, no other counts.
 
     Args:
-        holders: the client's record at each running gateway.
+        records: the client's record at each running gateway.
     """
     if client.is_terminated:
         return []
     own = cluster.gateway_of(client)
     if cluster.serves(own, client) and not own.is_paused:
         has_ike_sa = _share_ike_sa(own, client)
-        is_known = has_ike_sa or any(_is_in_step(client, record) for record in holders.values())
+        is_known = has_ike_sa or any(_is_in_step(client, record) for record in records.values())
         can_rekey = has_ike_sa and own.ike_daemon is not None and own.ike_daemon.serves(client.name)
         if client.session.quirks & REFUSING_REKEYS:
             # Only a lane helps this client, and lanes end with the last record of its CHILD_SAs.
-            can_rekey = can_rekey and any(record.inbound_spis for record in holders.values())
+            can_rekey = can_rekey and any(record.inbound_spis for record in records.values())
         is_able = is_known and _share_sas(own, client) and (can_rekey or is_heard(own, client))
         return (
             [own.name] if is_able and cluster.reaches(own, client) and cluster.can_be_at(client, own) else []
         )
-    if own.name in holders and holders[own.name].role == "owner" and client.session.is_stuck:
+    if own.name in records and records[own.name].role == "owner" and client.session.is_stuck:
         # An owner without sequence numbers needs a rekey. The client refuses that until it has retransmitted
         # its own unanswered request, and charon backs off exponentially.
         return []
     return [
         name
-        for name, record in holders.items()
+        for name, record in records.items()
         if _is_in_step(client, record)
         # If it roamed and the replicas were not told, only a gateway that it sends a request to finds it.
         and (record.remote == str(client.endpoint) or (name == own.name and _will_be_found(client, record)))
@@ -50,11 +50,11 @@ def is_owned(cluster: Cluster, client: Client) -> bool:
 
     A gossipsa that restarted when no copy was left needs a rekey first: see `can_be_owned`.
     """
-    known = cluster.holders()[client.name].get(cluster.gateway_of(client).name)
+    known = cluster.records()[client.name].get(cluster.gateway_of(client).name)
     return known is not None and known.role == "owner"
 
 
-def can_be_owned(cluster: Cluster, client: Client, holders: dict[str, ClientStatus]) -> bool:
+def can_be_owned(cluster: Cluster, client: Client, records: dict[str, ClientStatus]) -> bool:
     """Return whether a record of the client is left, or its gateway's IKE daemon has its IKE_SA.
 
     If the IKE daemon, gossipsa and all replicas died, the kernel forwards for a while, but the client has to
@@ -65,7 +65,7 @@ def can_be_owned(cluster: Cluster, client: Client, holders: dict[str, ClientStat
     Some clients always refuse it.
     """
     ike_daemon = cluster.gateway_of(client).ike_daemon
-    return bool(holders) or (
+    return bool(records) or (
         ike_daemon is not None
         and not client.session.is_stuck
         and not client.session.quirks & REFUSING_REKEYS

@@ -33,7 +33,7 @@ class OutagesAreShort(Checker):
         if self.cluster.network.cuts or self.cluster.network.weather != Weather():
             self._servable_since_ns.clear()
             return
-        holders: dict[str, dict[str, ClientStatus]] | None = None
+        records: dict[str, dict[str, ClientStatus]] | None = None
         for client in self.cluster.clients.values():
             served_ns = client.served_ns
             if (
@@ -44,9 +44,9 @@ class OutagesAreShort(Checker):
             ):
                 self._servable_since_ns.pop(client.name, None)
                 continue
-            if holders is None:
-                holders = self.cluster.holders()
-            if not able_gateways(self.cluster, client, holders[client.name]):
+            if records is None:
+                records = self.cluster.records()
+            if not able_gateways(self.cluster, client, records[client.name]):
                 self._servable_since_ns.pop(client.name, None)
                 continue
             since_ns = self._servable_since_ns.setdefault(client.name, self.now_ns - SECOND_NS)
@@ -57,7 +57,8 @@ class OutagesAreShort(Checker):
                 )
 
     def _has_met_hung_daemon(self, client: Client) -> bool:
-        """True if a planned move has taken the client's address to a fault that nobody could notice yet."""
+        """True if a planned move has taken the client's address to a fault that no gateway could notice
+        yet."""
         host = self.cluster.gateway_of(client)
         is_hung = host.ike_daemon is not None and host.ike_daemon.is_stalled
         return is_hung and client.served_ns <= self.cluster.disturbed_ns + _PASSED_NS

@@ -34,20 +34,20 @@ class SingleOwner(RestChecker):
                 )
 
     def check(self) -> None:
-        holders = self.cluster.holders()
+        records = self.cluster.records()
         for client in self.cluster.clients.values():
-            owners = [name for name, entry in holders[client.name].items() if entry.role == "owner"]
+            owners = [name for name, entry in records[client.name].items() if entry.role == "owner"]
             if len(owners) > 1:
                 raise self.violated(f"{' and '.join(owners)} own {client.name}")
             serving = [
                 host.name
                 for host in self.cluster.hosts.values()
-                if self.cluster.serves(host, client) and self._can_send(host, client, holders[client.name])
+                if self.cluster.serves(host, client) and self._can_send(host, client, records[client.name])
             ]
             if len(serving) > 1:
                 raise self.violated(f"{' and '.join(serving)} can send to {client.name}")
 
-    def _can_send(self, host: Host, client: Client, holders: dict[str, ClientStatus]) -> bool:
+    def _can_send(self, host: Host, client: Client, records: dict[str, ClientStatus]) -> bool:
         """Return whether the gateway has the outbound SA of a CHILD_SA that the client still uses.
 
         An SA in no record does not count. It was negotiated while gossipsa was down, by an IKE daemon that
@@ -55,7 +55,7 @@ class SingleOwner(RestChecker):
         """
         spis = {sa.id.spi for sa in host.kernel.outbound_sas(client.endpoint.address)}
         readable = {sa.id.spi for sa in client.kernel.sas()}
-        recorded = {spi for record in holders.values() for spi in record.inbound_spis}
+        recorded = {spi for record in records.values() for spi in record.inbound_spis}
         return host is self.cluster.gateway_of(client) or any(
             child.inbound_spi in spis and child.inbound_spi in readable
             for child in client.session.state.children

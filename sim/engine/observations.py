@@ -88,7 +88,7 @@ class ClientDismissed(Observation, frozen=True):
     gateway: str
 
 
-class GatewayEmptied(Observation, frozen=True):
+class DrainChanged(Observation, frozen=True):
     """A gateway began to drain or, with `ends`, was undrained."""
 
     gateway: str

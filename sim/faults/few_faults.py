@@ -45,8 +45,8 @@ def count_faults(schedule: Schedule, cluster: Cluster, client: str) -> int:
             case "interrupt", (_, procedure, step, _):
                 text = f"interrupted {procedure} before step {step}:"
                 return any(note.text.startswith(text) for note in cluster.trace.notes)
-            case "lose", (way, name, _):
-                return name == client and (way, name) not in cluster.network.single_losses
+            case "lose", (direction, name, _):
+                return name == client and (direction, name) not in cluster.network.single_losses
             case "corrupt" | "replay", (name, *_):
                 return name == client
         return True

@@ -96,11 +96,11 @@ class Faults:
         host.pause(clock_stands=clock_stands)
         self._changed()
 
-        def go_on() -> None:
-            host.go_on()
+        def resume() -> None:
+            host.resume()
             self._changed()
 
-        self._cluster.clock.after(duration_ns, go_on)
+        self._cluster.clock.after(duration_ns, resume)
 
     def pause_gossipsa(self, name: str, duration_ns: int) -> None:
         """Stall only the gossipsa process."""
@@ -110,12 +110,12 @@ class Faults:
         process.pause()
         self._tell("gossipsa-paused", name)
 
-        def go_on() -> None:
+        def resume() -> None:
             if process.is_alive and not self._host(name).is_paused:
                 self._tell("gossipsa-resumed", name)
-                process.go_on()
+                process.resume()
 
-        self._cluster.clock.after(duration_ns, go_on)
+        self._cluster.clock.after(duration_ns, resume)
 
     def slow_gossipsa(self, name: str, handling_ns: int, duration_ns: int) -> None:
         """Make gossipsa take `handling_ns` for every input. Later inputs queue up."""
@@ -278,8 +278,8 @@ class Faults:
             return
         ids = {
             ClientId(bytes.fromhex(record.client))
-            for holder, record in cluster.holders()[name].items()
-            if cluster.network.passes(gateway, holder, Traffic.STREAM)
+            for other, record in cluster.records()[name].items()
+            if cluster.network.passes(gateway, other, Traffic.STREAM)
         }
         if ids:
             self._tell("terminated", name)
@@ -385,12 +385,12 @@ class Faults:
             network.cut(clients, [gateway], CLIENT_TRAFFIC),
         ]
 
-    def mend(self, cuts: Iterable[Cut]) -> None:
+    def repair(self, cuts: Iterable[Cut]) -> None:
         """Repair cuts. Those that are already repaired are ignored."""
         network = self._cluster.network
         standing = [cut for cut in cuts if cut in network.cuts]
         for cut in standing:
-            network.mend(cut)
+            network.repair(cut)
         if standing:
             self._tell("mended", "")
 
@@ -404,7 +404,7 @@ class Faults:
         self._cluster.network.cuts.clear()
         self._cluster.network.weather = Weather()
         for host in self._cluster.hosts.values():
-            host.go_on()
+            host.resume()
             if not host.is_up:
                 host.power_on()
             host.refusals.clear()

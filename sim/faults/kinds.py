@@ -271,7 +271,7 @@ def _traffic(text: str) -> frozenset[Traffic]:
 def _divide(scene: Scene, words: Words, lasts_ns: int) -> None:
     sides = [_names(scene, side) for side in words[0].split("|")]
     cuts = scene.faults.partition(*sides)
-    scene.cluster.clock.after(lasts_ns, lambda: scene.faults.mend(cuts))
+    scene.cluster.clock.after(lasts_ns, lambda: scene.faults.repair(cuts))
 
 
 def _cut_one_way(scene: Scene, words: Words, lasts_ns: int) -> None:
@@ -279,7 +279,7 @@ def _cut_one_way(scene: Scene, words: Words, lasts_ns: int) -> None:
     cuts = scene.faults.partition_one_way(
         _names(scene, sources), _names(scene, destinations), _traffic(traffic)
     )
-    scene.cluster.clock.after(lasts_ns, lambda: scene.faults.mend(cuts))
+    scene.cluster.clock.after(lasts_ns, lambda: scene.faults.repair(cuts))
 
 
 def _cut_gateway_off(scene: Scene, words: Words, lasts_ns: int) -> None:
@@ -291,14 +291,14 @@ def _cut_gateway_off(scene: Scene, words: Words, lasts_ns: int) -> None:
         *scene.faults.partition_one_way([name], others, _traffic(traffic)),
         *scene.faults.partition_one_way(others, [name], _traffic(traffic)),
     ]
-    scene.cluster.clock.after(lasts_ns, lambda: scene.faults.mend(cuts))
+    scene.cluster.clock.after(lasts_ns, lambda: scene.faults.repair(cuts))
 
 
 def _unplug(scene: Scene, words: Words, lasts_ns: int) -> None:
     (name,) = words
     if name in scene.schedule.nodes:
         cuts = scene.faults.partition([name], {*scene.schedule.nodes, ROUTER} - {name})
-        scene.cluster.clock.after(lasts_ns, lambda: scene.faults.mend(cuts))
+        scene.cluster.clock.after(lasts_ns, lambda: scene.faults.repair(cuts))
 
 
 def _reboot_switch(scene: Scene, words: Words, lasts_ns: int) -> None:
@@ -339,10 +339,10 @@ def _reconnect(scene: Scene, words: Words, _: int) -> None:
 
 
 def _lose(scene: Scene, words: Words, _: int) -> None:
-    way, client, number = words
-    if way not in ("to", "from") or int(number) < 1:
+    direction, client, number = words
+    if direction not in ("to", "from") or int(number) < 1:
         raise ValueError("it takes 'to' or 'from', a client, and which of its next IKE messages is lost")
-    scene.cluster.network.single_losses[way, client] = int(number)
+    scene.cluster.network.single_losses[direction, client] = int(number)
 
 
 def _set_for(flag: str, scene: Scene, words: Words, lasts_ns: int) -> None:
@@ -374,7 +374,7 @@ def _nothing_at_its_time(_: Scene, __: Words, ___: int) -> None:
     """Do nothing. Such an entry configures the cluster before it starts."""
 
 
-def returns_after_ns(schedule: Schedule) -> int:
+def failback_after_ns(schedule: Schedule) -> int:
     """Return the failback delay that the first `return` entry sets; 0 for no failback.
 
     Raises:

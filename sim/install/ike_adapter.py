@@ -34,7 +34,7 @@ class SimulatedIkeAdapter(IkeDaemon):
         self._steps = steps
         self._changed_unseen: list[DaemonSession] = []
         """Adopted clients whose state is newer than their record."""
-        self._decoy_random = host.random_stream("decoys", host.boots)
+        self._decoy_random = host.random_stream("decoys", host.starts)
 
     @property
     def heeds_expiry(self) -> bool:

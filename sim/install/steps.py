@@ -88,9 +88,9 @@ class Steps:
 
 def _procedure_of(step: Step, entry: Entry) -> str | None:
     """Return the name under which schedules interrupt a step."""
-    hand_over = entry.phase.hand_over if isinstance(entry.phase, KernelOnly | Suspended | Passive) else None
-    if step in (Step.HAND_OVER, Step.ACTIVATE) and hand_over is not None:
-        return "restore" if hand_over.restores else "import"
+    importing = entry.phase.importing if isinstance(entry.phase, KernelOnly | Suspended | Passive) else None
+    if step in (Step.IMPORT, Step.ACTIVATE) and importing is not None:
+        return "restore" if importing.restores else "import"
     if step is Step.FORWARD and isinstance(entry.goal, Forwarding):
         return "forward"
     is_activation = entry.order is not None and isinstance(entry.order.effect, ActivateClient)

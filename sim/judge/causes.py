@@ -14,7 +14,7 @@ from enum import StrEnum
 
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.ticket_datagrams import Result
-from gossipsa.core.tickets.resuming import BroughtTickets
+from gossipsa.core.tickets.resuming import PresentedTickets
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.header import decode_header
@@ -151,7 +151,7 @@ class Causes:
             (ike_session, "open_message", self._note_opened),
             (Client, "send_ike", self._note_transmission),
             (Client, "session_gave_up", self._note_timeout),
-            (BroughtTickets, "_take", self._note_ticket),
+            (PresentedTickets, "_take", self._note_ticket),
         )
 
     def watch(self, cluster: Cluster) -> Causes:

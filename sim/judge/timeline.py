@@ -51,16 +51,16 @@ class Timeline:
 
     def sample(self) -> None:
         trace = self._cluster.trace
-        for client, holders in self._cluster.holders().items():
-            trace.mark(f"{client}'", self._symbol(holders))
-            for gateway, entry in holders.items():
+        for client, records in self._cluster.records().items():
+            trace.mark(f"{client}'", self._symbol(records))
+            for gateway, entry in records.items():
                 words = f"owner, epoch {entry.epoch}" if entry.role == "owner" else entry.role
                 if self._said.get((client, gateway)) != words and (
                     entry.role != "replica" or (client, gateway) in self._said
                 ):
                     self._said[client, gateway] = words
                     trace.remark(client, f"{gateway} is {words}")
-            for gateway in [known for name, known in self._said if name == client and known not in holders]:
+            for gateway in [known for name, known in self._said if name == client and known not in records]:
                 del self._said[client, gateway]
                 trace.remark(client, f"{gateway} holds nothing")
         counts = self._cluster.network.counts
@@ -73,13 +73,13 @@ class Timeline:
         """Do nothing: the timeline checks no property."""
 
     @staticmethod
-    def _symbol(holders: dict[str, ClientStatus]) -> str:
-        owners = [gateway for gateway, entry in holders.items() if entry.role == "owner"]
+    def _symbol(records: dict[str, ClientStatus]) -> str:
+        owners = [gateway for gateway, entry in records.items() if entry.role == "owner"]
         if len(owners) == 1:
             return owners[0][-1]
         if owners:
             return "!"
-        steps = {_STEPS.get(entry.role, "") for entry in holders.values()}
+        steps = {_STEPS.get(entry.role, "") for entry in records.values()}
         return next((step for step in _STEPS_IN_ORDER if step in steps), "-")
 
 

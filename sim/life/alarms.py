@@ -89,8 +89,8 @@ class AlarmsAreExplained(Checker):
             return
         names = [
             name
-            for name, holders in self.cluster.holders().items()
-            if any(entry.client == observation.client for entry in holders.values())
+            for name, records in self.cluster.records().items()
+            if any(entry.client == observation.client for entry in records.values())
         ]
         if event == "rekey-overdue" and any(map(self._refuses_unrecognised, names)):
             return
@@ -105,7 +105,7 @@ class AlarmsAreExplained(Checker):
 
     def sample(self) -> None:
         silent = [name for name, device in self._devices.items() if device.is_silent]
-        for name in filter(self.cluster.holders().get, silent):
+        for name in filter(self.cluster.records().get, silent):
             for cause in self._causes:
                 if self.now_ns < cause.longer_ns.get(name, cause.ends_ns):
                     failback_ns = self.cluster.settings.takeover.return_after_ns
@@ -124,7 +124,7 @@ class AlarmsAreExplained(Checker):
         assert isinstance(process.core, Gateway)
         addresses = process.core._clients.service_addresses
         left = (each for each in addresses if each.state not in OURS and each.passed_to is not None)
-        doublings = max((each.returns for each in left), default=0) - 1
+        doublings = max((each.failbacks for each in left), default=0) - 1
         wait_ns = self.cluster.settings.takeover.return_after_ns
         ends_ns = max(each.ends_ns for each in self._causes)
         if doublings >= 0 and self._mistake_ns - _AFTERMATH_NS <= self.now_ns < self._mistake_ns:

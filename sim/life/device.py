@@ -135,7 +135,7 @@ class Device:
 
         def restore() -> None:
             for network, cut in cuts:
-                network.mend(cut)
+                network.repair(cut)
             self._outages -= 1
             self._tell("line-up")
 

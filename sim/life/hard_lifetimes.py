@@ -33,8 +33,8 @@ class KeysExpire(Checker):
 
     def observe(self, observation: Observation) -> None:
         if isinstance(observation, EventReported):
-            for name, holders in self.cluster.holders().items() if observation.event == _RECLAIMS else ():
-                if any(entry.client == observation.client for entry in holders.values()):
+            for name, records in self.cluster.records().items() if observation.event == _RECLAIMS else ():
+                if any(entry.client == observation.client for entry in records.values()):
                     self._active_ns[observation.gateway, name] = self.now_ns + _RECLAIM_NS
             return
         assert isinstance(observation, EspSent | EspAccepted)

@@ -35,10 +35,10 @@ class NothingIsLeft(Checker):
     def leftovers(self) -> Iterator[str]:
         """Describe what the running gateways have in excess now."""
         cluster = self.cluster
-        holders, running = cluster.holders(), cluster.running()
+        records, running = cluster.records(), cluster.running()
         sessions = Counter(known.name for host in running for known in host.ike_daemon or ())
         yield from (f"{name} has {count} sessions" for name, count in sessions.items() if count > 1)
-        current = {entry.client for entries in holders.values() for entry in entries.values()}
+        current = {entry.client for entries in records.values() for entry in entries.values()}
         has_all = len(running) == len(cluster.hosts)
         for gateway, entries in cluster.client_statuses().items():
             for entry in entries:
@@ -47,8 +47,8 @@ class NothingIsLeft(Checker):
                 elif has_all and not is_on_record(cluster, entry.connection):
                     yield f"{gateway} has a copy of {entry.connection}, which has no owner"
         for host in running:
-            here = {name for name, entries in holders.items() if host.name in entries}
-            active = {name for name in here if holders[name][host.name].role != "replica"}
+            here = {name for name, entries in records.items() if host.name in entries}
+            active = {name for name in here if records[name][host.name].role != "replica"}
             yield from (f"{host.name} has {text}" for text in self._in_kernel(host, active))
 
     def _in_kernel(self, host: Host, active: set[str]) -> Iterator[str]:

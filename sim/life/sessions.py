@@ -29,7 +29,7 @@ def is_on_record(cluster: Cluster, name: str) -> bool:
     """Return whether an IKE daemon has the client, or a gateway owns it or is taking it over."""
     hosts = cluster.hosts.values()
     return any(known.name == name for host in hosts for known in host.ike_daemon or ()) or any(
-        entry.role != "replica" for entry in cluster.holders()[name].values()
+        entry.role != "replica" for entry in cluster.records()[name].values()
     )
 
 
@@ -77,7 +77,7 @@ class SessionsAreKept(_DeviceChecker):
             other = None
         is_proven = other is not None and not other.session.is_asking and not twin.session.is_asking
         is_lost = client.is_dismissed or not (
-            is_on_record(self.cluster, name) or self.cluster.holders()[name]
+            is_on_record(self.cluster, name) or self.cluster.records()[name]
         )
         is_lost = is_lost or client in self.cluster.told_to_reconnect
         if self.lasted_ns(device, is_proven and is_lost and device.reachable_ns is not None) > _PROVEN_NS:
@@ -102,7 +102,7 @@ class SessionsAreKept(_DeviceChecker):
     def _waits_to_send(self, device: Device) -> bool:
         """After a failure at a routed address, a client that only receives can wait (docs/limits.md)."""
         is_routed = isinstance(self.cluster, ServiceCluster) and not self.cluster.settings.forwards_early
-        roles = {entry.role for entry in self.cluster.holders()[device.name].values()}
+        roles = {entry.role for entry in self.cluster.records()[device.name].values()}
         is_awaited = "owner" not in roles and bool(roles & {"held", "redirecting"})
         return is_routed and is_awaited and set(device.client.lulls) == {Lull.RECEIVE}
 

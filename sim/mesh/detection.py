@@ -52,11 +52,16 @@ def _run(members: int, *, watched: int, seed: int) -> tuple[int, int, int, int]:
     network.kill(victim)
     network.run(_PATIENCE_NS, until=lambda: network.count(MemberFailed) >= members - 1)
     suspected = [told.at_ns for told in network.told if isinstance(told.event, MemberSuspected)]
-    verdicts = [told for told in network.told if isinstance(told.event, MemberFailed)]
-    true = [told.at_ns for told in verdicts if getattr(told.event, "name", None) == victim]
+    declarations = [told for told in network.told if isinstance(told.event, MemberFailed)]
+    true = [told.at_ns for told in declarations if getattr(told.event, "name", None) == victim]
     if len(true) < members - 1:
         raise RuntimeError(f"{members - 1 - len(true)} of {members} did not notice a death in 30 s")
-    return min(suspected) - began_ns, min(true) - began_ns, max(true) - began_ns, len(verdicts) - len(true)
+    return (
+        min(suspected) - began_ns,
+        min(true) - began_ns,
+        max(true) - began_ns,
+        len(declarations) - len(true),
+    )
 
 
 def table(*, sizes: Sequence[int] = SIZES, seeds: Sequence[int] = range(5)) -> Table:

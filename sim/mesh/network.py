@@ -63,7 +63,7 @@ class Host:
     """One gateway: its running member, if any, and what has piled up while it is paused."""
 
     name: GatewayName
-    boots: int = 0
+    starts: int = 0
     began_ns: int = 0
     """When the current instance started."""
     swim: Swim | None = None
@@ -134,7 +134,7 @@ class Network:
     def start(self, name: GatewayName, *, seeds: Sequence[GatewayName] | None = None) -> Swim:
         """Boot a member. By default its seeds are all other members, or a sample in a large mesh."""
         host = self.hosts[name]
-        swim = self._boot(host)
+        swim = self._start(host)
         if seeds is None:
             most = self.settings.seeds_max
             seeds = self.names if len(self.names) <= most else self.random.sample(self.names, most)
@@ -145,7 +145,7 @@ class Network:
         """Boot all members as an established mesh, by handing each the signed state of all others."""
         claims = []
         for name in self.names:
-            swim = self._boot(self.hosts[name])
+            swim = self._start(self.hosts[name])
             asked = SwimPacket(boot=boot_id(name, 0), messages=(StateRequest(sequence=0),))
             answers = swim.handle(NEWCOMER, asked, now_ns=self.now_ns)
             claims += [
@@ -267,7 +267,7 @@ class Network:
         return all(
             self.live_view(name) == running - {name}
             and all(
-                view.boot == boot_id(view.name, self.hosts[view.name].boots)
+                view.boot == boot_id(view.name, self.hosts[view.name].starts)
                 for view in self.swim(name).members.values()
                 if view.state.live
             )
@@ -309,8 +309,8 @@ class Network:
 
         self.at(wake_ns + self._late_ns(), fire)
 
-    def _boot(self, host: Host) -> Swim:
-        host.boots += 1
+    def _start(self, host: Host) -> Swim:
+        host.starts += 1
         host.began_ns = self.now_ns
         host.paused = host.held = False
         host.waiting, host.unsent = [], []
@@ -319,10 +319,10 @@ class Network:
         swim = host.swim = Swim(
             settings=self.settings,
             name=host.name,
-            boot=boot_id(host.name, host.boots),
+            boot=boot_id(host.name, host.starts),
             endpoint=Endpoint(FIRST_ADDRESS + index, 4600),
             metadata=b"",
-            random=Random(f"{self.random.random()} {host.name} {host.boots}"),
+            random=Random(f"{self.random.random()} {host.name} {host.starts}"),
             credentials=MemberCredentials(host.name),
             site_of=one_site if self.site_map is None else self.site_map.site_of,
         )

@@ -84,28 +84,28 @@ def _acknowledge_only(store: RecordStore, copy: Any) -> ClientRecord | None:
 
 
 def _keep_old_keys(store: RecordStore, copy: Any) -> ClientRecord | None:
-    kept = store.get(copy.record.client)
-    is_rekeyed = kept is not None and kept.epoch == copy.record.epoch and kept.keys != copy.record.keys
+    stored = store.get(copy.record.client)
+    is_rekeyed = stored is not None and stored.epoch == copy.record.epoch and stored.keys != copy.record.keys
     return None if is_rekeyed else _PUT(store, copy)
 
 
-def _claim_without_asking(claims: Claims, case: ClientContext, now_ns: int) -> None:
-    attempt, record = case.attempt, claims._store.get(case.client)
+def _claim_without_asking(claims: Claims, context: ClientContext, now_ns: int) -> None:
+    attempt, record = context.attempt, claims._store.get(context.client)
     assert record is not None
     attempt.epoch = Epoch(record.epoch.counter + 1, claims._me.boot)
     attempt.ranges = claims._numbers.free_ranges(record)
-    claims._contexts.fire(case, Event.CLAIM_WON if attempt.ranges else Event.FAILED, now_ns=now_ns)
+    claims._contexts.fire(context, Event.CLAIM_WON if attempt.ranges else Event.FAILED, now_ns=now_ns)
 
 
-def _redirect_and_take(takeovers: Takeovers, case: ClientContext, now_ns: int) -> None:
-    _SEND_REDIRECT(takeovers, case, now_ns)
-    if case.state is State.REDIRECTING and (sent := case.attempt.redirect) is not None:
+def _redirect_and_take(takeovers: Takeovers, context: ClientContext, now_ns: int) -> None:
+    _SEND_REDIRECT(takeovers, context, now_ns)
+    if context.state is State.REDIRECTING and (sent := context.attempt.redirect) is not None:
         sent.answered_message_id = sent._message_ids[0]
-        takeovers._contexts.fire(case, Event.ANSWERED, now_ns=now_ns)
+        takeovers._contexts.fire(context, Event.ANSWERED, now_ns=now_ns)
 
 
 def _place_once(replicator: Replicator, shards: Any, *, alive: Any, **more: Any) -> int:
-    chosen = all(len(holders) == _REPLICAS for holders in replicator._shards)
+    chosen = all(len(replicas) == _REPLICAS for replicas in replicator._shards)
     alive = set(alive) | (set(replicator._deliveries) if chosen else set())
     return _PLACE(replicator, replicator._shards if chosen else shards, alive=alive, **more)
 
@@ -145,7 +145,7 @@ MUTATIONS = (
         summary="a new owner sets no packet limit",
         where="busy_kill",
         checker="NumbersAreUsedOnce",
-        plant=lambda: planted(make_driver=drivers.NoFence),
+        plant=lambda: planted(make_driver=drivers.NoPacketLimit),
         first_seed=5,
     ),
     Mutation(
@@ -362,7 +362,7 @@ MUTATIONS = (
         where="torn_in_silence",
         checker="Convergence",
         plant=lambda: both(
-            patched(conflict, "obeyed_later", lambda *_: None),
+            patched(conflict, "confirmed_later", lambda *_: None),
             patched(Notices, "leave_to", lambda *_: None),
         ),
         first_seed=11,

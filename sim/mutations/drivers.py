@@ -49,7 +49,7 @@ class FromZero(_WrongNumbers):
     wrong: ClassVar = {"sent": 0}
 
 
-class NoFence(_WrongNumbers):
+class NoPacketLimit(_WrongNumbers):
     """Sets no packet limit."""
 
     wrong: ClassVar = {"packet_limit": UNLIMITED_PACKETS}
@@ -94,7 +94,7 @@ class ImportsRealKeys(Driver):
 
 
 class LiftsInheritedBlocks(Driver):
-    """Lifts an earlier instance's blocks at once. Its imports had real keys, as in older releases."""
+    """Lifts an earlier instance's blocks at once. Its imports had real keys, as in older versions."""
 
     class _Kernel(SimulatedKernelAdapter):
         async def blocked_traffic(self) -> BlockedTraffic:

@@ -11,7 +11,7 @@ from gossipsa.core.addresses.paths import PathProbes
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.addresses.states import AddressEvent, AddressState
 from gossipsa.core.addresses.vacancies import Vacancies
-from gossipsa.core.failover.keys.numbers import TakerNumbers
+from gossipsa.core.failover.keys.numbers import TakeoverNumbers
 from gossipsa.core.model.inputs import AddressesThere
 from sim.addresses import service_cluster
 from sim.mutations import drivers
@@ -112,7 +112,7 @@ MUTATIONS = (
         summary="a client that roams before it answers is reinstalled with the numbers that it was just sent",
         where=f"{_FORWARDS}; 100 oneway g2 c1 ike +3000; 2500 roam c1",
         checker="NumbersAreUsedOnce",
-        plant=lambda: both(patched(TakerNumbers, "spend", lambda *_: None), patched(_Key, "spent", 0)),
+        plant=lambda: both(patched(TakeoverNumbers, "spend", lambda *_: None), patched(_Key, "spent", 0)),
         first_seed=2,
     ),
     Mutation(

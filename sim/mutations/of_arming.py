@@ -7,11 +7,11 @@ from gossipsa.core.failover.hot_standby.bursts import Burst
 from sim.mutations.mutation import Mutation, patched
 
 ARMED = "0 defer 100; 0 arm"
-_CALL = Burst.call
+_SEND_REQUEST = Burst.send_request
 
 
 def _take_for_answered(burst: Burst, armed: Armed, now_ns: int) -> None:
-    _CALL(burst, armed, now_ns)
+    _SEND_REQUEST(burst, armed, now_ns)
     armed.stage = Stage.ANSWERED
     burst.answered.append(armed)
 
@@ -22,7 +22,7 @@ MUTATIONS = (
         summary="an armed client's SAs are sent with its redirect, not on its response",
         where=f"g2 c1; {ARMED}; 0 oneway g2 c1 ike +3000; 100 crash g1 +4000",
         checker="NoSendingBeforeAnswer",
-        plant=lambda: patched(Burst, "call", _take_for_answered),
+        plant=lambda: patched(Burst, "send_request", _take_for_answered),
         first_seed=2,
     ),
     Mutation(

@@ -39,7 +39,7 @@ def _mesh_filtered(stage: Stage) -> None:
     def filter_mesh() -> None:
         cuts = stage.faults.filter_mesh(victim)
         stage.cluster.clock.after(
-            stage.random.randrange(3_000, 12_000) * MILLISECOND_NS, lambda: stage.faults.mend(cuts)
+            stage.random.randrange(3_000, 12_000) * MILLISECOND_NS, lambda: stage.faults.repair(cuts)
         )
 
     stage.after(1, filter_mesh)

@@ -61,15 +61,15 @@ def _reconnect(stage: Stage) -> None:
 
     def lose() -> None:
         cuts = faults.partition_one_way(others, [lost_client()])
-        cluster.clock.after(6 * SECOND_NS, lambda: faults.mend(cuts))
+        cluster.clock.after(6 * SECOND_NS, lambda: faults.repair(cuts))
         faults.crash_host(victim)
 
-    def begin_anew() -> None:
+    def restart_all() -> None:
         client = lost_client()
         faults.reconnect(client, stage.random.choice(others))
 
     stage.after(1, lose)
-    stage.after(1 + stage.random.uniform(7.0, 12.0), begin_anew)
+    stage.after(1 + stage.random.uniform(7.0, 12.0), restart_all)
     stage.after(40, lambda: faults.restart_host(victim))
 
 

@@ -21,7 +21,7 @@ def _partition_and_heal(stage: Stage) -> None:
             [*gateways[:at], *clients[:middle]], [*gateways[at:], *clients[middle:]]
         )
         lasts_ns = stage.random.randrange(2_000, 15_000) * MILLISECOND_NS
-        stage.cluster.clock.after(lasts_ns, lambda: stage.faults.mend(cuts))
+        stage.cluster.clock.after(lasts_ns, lambda: stage.faults.repair(cuts))
 
     stage.after(1, divide)
     stage.after(26, divide)
@@ -36,7 +36,7 @@ def _one_way(stage: Stage) -> None:
         ends = (others, [victim]) if deaf else ([victim], others)
         cuts = stage.faults.partition_one_way(*ends)
         lasts_ns = stage.random.randrange(2_000, 12_000) * MILLISECOND_NS
-        stage.cluster.clock.after(lasts_ns, lambda: stage.faults.mend(cuts))
+        stage.cluster.clock.after(lasts_ns, lambda: stage.faults.repair(cuts))
 
     stage.after(1, cut)
 
@@ -48,7 +48,7 @@ def _cut_off(stage: Stage) -> None:
     def cut() -> None:
         cuts = stage.faults.partition([victim], others)
         lasts_ns = stage.random.randrange(4_000, 20_000) * MILLISECOND_NS
-        stage.cluster.clock.after(lasts_ns, lambda: stage.faults.mend(cuts))
+        stage.cluster.clock.after(lasts_ns, lambda: stage.faults.repair(cuts))
 
     stage.after(1, cut)
 
@@ -71,7 +71,7 @@ def _torn(stage: Stage) -> None:
 
     def tear() -> None:
         cuts = stage.faults.partition(others[:at], others[at:])
-        stage.cluster.clock.after(int(lasts_s * SECOND_NS), lambda: stage.faults.mend(cuts))
+        stage.cluster.clock.after(int(lasts_s * SECOND_NS), lambda: stage.faults.repair(cuts))
 
     stage.after(1, tear)
     stage.after(1 + stage.random.uniform(-0.5, 0.5), lambda: stage.faults.crash_host(victim))

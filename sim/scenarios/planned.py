@@ -70,7 +70,7 @@ def _cut(stage: Stage) -> None:
     def cut() -> None:
         cuts = faults.filter_mesh(victim)
         stage.cluster.clock.after(
-            stage.random.randrange(1_000, 8_000) * MILLISECOND_NS, lambda: faults.mend(cuts)
+            stage.random.randrange(1_000, 8_000) * MILLISECOND_NS, lambda: faults.repair(cuts)
         )
 
     stage.after(1, lambda: faults.drain(victim))
@@ -94,7 +94,7 @@ def _unreachable(stage: Stage) -> None:
 
     stage.after(0.5, lose)
     stage.after(1, lambda: faults.drain(victim))
-    stage.after(1 + stage.random.uniform(18, 22), lambda: faults.mend(cuts))
+    stage.after(1 + stage.random.uniform(18, 22), lambda: faults.repair(cuts))
 
 
 def _ike_daemon_missing(stage: Stage) -> None:

@@ -43,18 +43,18 @@ def _storm(stage: Stage) -> None:
         gateways, clients = list(stage.cluster.hosts), list(stage.cluster.clients)
         side = some(gateways) + some(clients)
         cuts = faults.partition(side, [name for name in gateways + clients if name not in side])
-        stage.cluster.clock.after(_milliseconds(300, 8_000), lambda: faults.mend(cuts))
+        stage.cluster.clock.after(_milliseconds(300, 8_000), lambda: faults.repair(cuts))
 
     def cut_one_way() -> None:
         gateways, clients = list(stage.cluster.hosts), list(stage.cluster.clients)
         cuts = faults.partition_one_way(some(gateways), some(gateways + clients))
-        stage.cluster.clock.after(_milliseconds(300, 8_000), lambda: faults.mend(cuts))
+        stage.cluster.clock.after(_milliseconds(300, 8_000), lambda: faults.repair(cuts))
 
     def filter_mesh() -> None:
         cuts = faults.partition_one_way(
             some(list(stage.cluster.hosts)), some(list(stage.cluster.hosts)), MESH_TRAFFIC
         )
-        stage.cluster.clock.after(_milliseconds(300, 8_000), lambda: faults.mend(cuts))
+        stage.cluster.clock.after(_milliseconds(300, 8_000), lambda: faults.repair(cuts))
 
     def burst() -> None:
         faults.burst(random.choice(list(stage.cluster.clients)), random.randrange(1 << 27))
@@ -105,7 +105,7 @@ def _busy_kill(stage: Stage) -> None:
 
     def prevent_rekeys() -> None:
         cuts = faults.partition_one_way(cluster.hosts, cluster.clients, frozenset({Traffic.IKE}))
-        cluster.clock.after(int(rekeys_prevented_s * SECOND_NS), lambda: faults.mend(cuts))
+        cluster.clock.after(int(rekeys_prevented_s * SECOND_NS), lambda: faults.repair(cuts))
 
     def at_new_owner(fault: Callable[[str], None]) -> None:
         standbys = [

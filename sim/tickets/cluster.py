@@ -24,18 +24,18 @@ class TicketCluster(Cluster):
     """A cluster with one client agent for each client. The agent survives reconnections.
 
     Attributes:
-        helpers: the client agents, by client.
+        agents: the client agents, by client.
     """
 
     def __init__(self, *args: object, **kwargs: object) -> None:
         super().__init__(*args, **kwargs)  # type: ignore[arg-type]
-        self.helpers: dict[str, Keeper] = {}
+        self.agents: dict[str, Keeper] = {}
         self._moved_ns: dict[str, int] = {}
 
     def connect(self, name: str, number: int, gateway: Host, *, address: IpAddress | None = None) -> Client:
         client = super().connect(name, number, gateway, address=address)
-        if name not in self.helpers:
-            self.helpers[name] = Keeper(entropy=self.streams.stream(name, "helper").randbytes)
+        if name not in self.agents:
+            self.agents[name] = Keeper(entropy=self.streams.stream(name, "helper").randbytes)
             self.clock.every(_LOOK_INTERVAL_NS, lambda: self._look(name))
         return client
 
@@ -54,16 +54,16 @@ class TicketCluster(Cluster):
         self, host: Host, destination: Endpoint, data: bytes, *, source: Endpoint, is_ike: bool
     ) -> None:
         client = self.client_at(destination.address, host)
-        is_for_helper = is_ike and (peek_datagram(data) is not None or decode_answer(data) is not None)
-        if client is None or not is_for_helper:
+        is_for_agent = is_ike and (peek_datagram(data) is not None or decode_answer(data) is not None)
+        if client is None or not is_for_agent:
             super().send_to_client_or_gateway(host, destination, data, source=source, is_ike=is_ike)
             return
-        helper = self.helpers[client.name]
+        agent = self.agents[client.name]
 
         def receive(arrived: bytes) -> None:
             if self.arrives(host, client, source, destination):
-                helper.hear(source, arrived, now_ns=self.clock.now_ns)
-                self._send(client, helper.take_due(self.clock.now_ns))
+                agent.hear(source, arrived, now_ns=self.clock.now_ns)
+                self._send(client, agent.take_due(self.clock.now_ns))
 
         self.network.send(host.name, client.name, Traffic.IKE, data, receive)
 
@@ -72,11 +72,11 @@ class TicketCluster(Cluster):
         # The agent sleeps with its device, but its clock runs on. So it sends what is overdue when it wakes.
         if client.is_dismissed or client.is_asleep or not client.session.state.children:
             return
-        helper = self.helpers[name]
-        helper.see([connection_of(client)])
-        for connection in helper.tickets.without_key():
-            helper.tickets.take_key(connection, channel_key_of(client))
-        self._send(client, helper.take_due(self.clock.now_ns))
+        agent = self.agents[name]
+        agent.see([connection_of(client)])
+        for connection in agent.tickets.without_key():
+            agent.tickets.take_key(connection, channel_key_of(client))
+        self._send(client, agent.take_due(self.clock.now_ns))
 
     def _send(self, client: Client, datagrams: Iterable[AgentDatagram]) -> None:
         for each in datagrams:
@@ -93,7 +93,7 @@ def connection_of(client: Client) -> Connection:
         name=client.name,
         local=client.endpoint,
         gateway=state.ike_sa.remote,
-        knock=PinholeKeepalive(state.ike_sa.spis, state.children[-1].outbound_spi),
+        keepalive=PinholeKeepalive(state.ike_sa.spis, state.children[-1].outbound_spi),
     )
 
 

@@ -7,9 +7,9 @@ import msgspec
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.model import effects
 from gossipsa.core.tickets.newcomers import Newcomers
-from gossipsa.core.tickets.resuming import BroughtTickets
+from gossipsa.core.tickets.resuming import PresentedTickets
 from sim.checkers import Patience
-from sim.mutations.drivers import NoFence
+from sim.mutations.drivers import NoPacketLimit
 from sim.mutations.mutation import Mutation, both, patched, planted
 from sim.tickets.checkers import TicketsCarry
 from sim.world.cluster import Cluster, Watcher
@@ -19,7 +19,7 @@ def _watch_tickets(cluster: Cluster) -> Watcher:
     return TicketsCarry(cluster, Patience())
 
 
-class Hasty(NoFence):
+class Hasty(NoPacketLimit):
     """Lets packets out before the keys are replaced."""
 
     def carry_out(self, effect: effects.Effect) -> None:
@@ -35,7 +35,7 @@ PLANTED_BUGS = (
         where="g3 c3; 0 tickets 0; 0 crash g1 +16000",
         checker="TicketsCarry",
         plant=lambda: both(
-            patched(BroughtTickets, "_ask", lambda *_: None), planted(make_watchers=(_watch_tickets,))
+            patched(PresentedTickets, "_ask", lambda *_: None), planted(make_watchers=(_watch_tickets,))
         ),
     ),
     Mutation(
@@ -52,7 +52,7 @@ PLANTED_BUGS = (
         checker="BystandersStay",
         plant=lambda: patched(
             Coordinator,
-            "_begin_with_brought",
+            "_begin_from_ticket",
             lambda self, record, now_ns: self.takeovers.begin(record, now_ns=now_ns),
         ),
     ),
@@ -61,7 +61,7 @@ PLANTED_BUGS = (
         summary="a ticket's record is kept although the client's gateway is alive",
         where="g3 c3; 0 tickets 0; 0 stall g1 +6000",
         checker="KeyHoldersAreFew",
-        plant=lambda: patched(BroughtTickets, "forget_superfluous", lambda *_, **__: None),
+        plant=lambda: patched(PresentedTickets, "forget_superfluous", lambda *_, **__: None),
     ),
     Mutation(
         name="found_clients_untold",

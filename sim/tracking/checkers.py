@@ -51,7 +51,7 @@ class ClientsEndHealthy(Checker):
         best = [host.name for host in able if len(_broken(host)) == fewest and not host.is_drained]
         for client in self.cluster.clients.values() if best else ():
             host = self.cluster.gateway_of(client)
-            owned = self.cluster.holders()[client.name].get(host.name)
+            owned = self.cluster.records()[client.name].get(host.name)
             if owned and not owned.children and owned.unprotected_because.startswith("unknown-keys"):
                 # No other gateway could carry its traffic, and the operator is told so.
                 continue

@@ -219,7 +219,7 @@ class Cluster:
         """The sender of the ESP packet that is being delivered to a client."""
         self._roams = 0
         self._sampled: dict[str, dict[str, ClientStatus]] | None = None
-        """The cached result of `holders`, during one round of sampling."""
+        """The cached result of `records`, during one round of sampling."""
         self._last_records: tuple[int, int, dict[str, dict[str, ClientStatus]]] = (0, 0, {})
         self.rekey_times = {
             (name, child): each.rekey_time
@@ -393,11 +393,11 @@ class Cluster:
             host.name: host.process.client_statuses() for host in self.running() if host.process is not None
         }
 
-    def holders(self) -> dict[str, dict[str, ClientStatus]]:
+    def records(self) -> dict[str, dict[str, ClientStatus]]:
         """Return the records of the clients' current connections, by client and running gateway."""
         return self._sampled if self._sampled is not None else self._by_client(self.client_statuses())
 
-    def stands_still_with(self, client: str) -> bool:
+    def is_stalled_with(self, client: str) -> bool:
         """Return whether a stalled gossipsa has a record of the client."""
         still: dict[str, tuple[ClientStatus, ...]] = {
             host.name: host.process.client_statuses()
@@ -562,19 +562,19 @@ class Cluster:
             settings=settings,
             keyring=keyring,
             boot=boot,
-            random=host.random_stream("choices", host.boots),
-            entropy=host.random_stream("entropy", host.boots).randbytes,
+            random=host.random_stream("choices", host.starts),
+            entropy=host.random_stream("entropy", host.starts).randbytes,
             remembered=host.members,
-            called_owners=host.called_owners,
+            called_owners=host.redirected_owners,
             is_hybrid=False,
         )
-        driver = self._make_driver(host, boot=host.boots)
+        driver = self._make_driver(host, boot=host.starts)
         process = Process(
             core,
             boot=boot,
             clock=self.clock,
             host_clock=host.host_clock,
-            random=host.random_stream("scheduling", host.boots),
+            random=host.random_stream("scheduling", host.starts),
             carry_out=driver.carry_out,
         )
         driver.process = process
@@ -711,7 +711,7 @@ class Cluster:
     def _sample_records(self) -> dict[str, dict[str, ClientStatus]]:
         notes, until_ns, records = self._last_records
         if notes != self.trace.notes_taken or self.clock.now_ns >= until_ns:
-            records = self.holders()
+            records = self.records()
             is_calm = notes == self.trace.notes_taken
             until_ns = self.clock.now_ns + (self.settings.calm_records_ns if is_calm else 0)
             self._last_records = self.trace.notes_taken, until_ns, records

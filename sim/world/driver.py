@@ -99,7 +99,7 @@ class Driver:
         if host.import_delay_max_ns:
             # This stands for the thousands of clients that may be ahead in the queue.
             loop.quiet_s = self._random.randrange(host.import_delay_max_ns) / SECOND_NS
-            loop.hand_over_wait_s = host.import_delay_max_ns / SECOND_NS
+            loop.import_wait_s = host.import_delay_max_ns / SECOND_NS
         self.reconciler = _Reconciler(loop, repairs=True, arms=host.arms and bool(host.import_delay_max_ns))
         loop.driver = self.reconciler.driver = self
         host.note_deleted_sas = self.reconciler.suspect
@@ -130,7 +130,7 @@ class Driver:
             case effects.RememberMembers():
                 self.host.members = effect.endpoints
             case effects.RememberCalledOwners():
-                self.host.called_owners = effect.owners
+                self.host.redirected_owners = effect.owners
             case RememberEnds():
                 self.host.ends = effect.ends if effect.replaces else self.host.ends + effect.ends
             case TerminateClient():
@@ -168,7 +168,7 @@ class Driver:
             nonce=self._random.randbytes(NONCE_BYTES_MIN),
             is_for_gateway=True,
         )
-        self.host.expect_sign_of_life(spi, effect.gateway)
+        self.host.expect_probe_response(spi, effect.gateway)
         self.host.send_ike_message(
             Endpoint(self.host.ike_address, _NATT_PORT), Endpoint(effect.address, _NATT_PORT), probe
         )
@@ -189,4 +189,4 @@ class Driver:
         self.host.note(f"{effect.event}{about}{detail}{client}")
         self.host.reported(effect)
         if effect.event in ("draining", "undrained"):
-            self.host.emptied(ends=effect.event == "undrained")
+            self.host.drain_changed(ends=effect.event == "undrained")

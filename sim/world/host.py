@@ -14,7 +14,7 @@ from typing import Protocol
 
 from gossipsa.backends.kernel.backend import IkeDatagram, SaId
 from gossipsa.backends.memory.sad import InboundDrop, OpenedPacket, Operation
-from gossipsa.backends.reconciler.packet_limits import creator_limit, needs_fence
+from gossipsa.backends.reconciler.packet_limits import creator_limit, needs_limit
 from gossipsa.core.addresses.probes import is_address_probe
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import AddressEffect, FreezeIke, Report
@@ -28,12 +28,12 @@ from gossipsa.core.model.inputs import (
     PinholeKeepaliveReceived,
     RekeyTimesListed,
 )
-from gossipsa.core.model.pinhole_datagrams import decode_answer, decode_knock
+from gossipsa.core.model.pinhole_datagrams import decode_answer, decode_keepalive
 from gossipsa.core.model.ticket_datagrams import peek_datagram
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ikev2.header import HEADER_BYTES, decode_header
-from gossipsa.ikev2.liveness import is_sign_of_life
+from gossipsa.ikev2.liveness import is_probe_response
 from gossipsa.ikev2.nat_detection import is_encapsulated
 from gossipsa.ikev2.registry import PayloadType
 from gossipsa.ipsec.esp import peek_esp
@@ -43,11 +43,11 @@ from sim.campaigns.standby import TakeoverPaths
 from sim.engine.observations import (
     ClientDismissed,
     ClientForgotten,
+    DrainChanged,
     EspAccepted,
     EspSent,
     EventReported,
     FaultInjected,
-    GatewayEmptied,
     IkeSealed,
     Milestone,
     Observation,
@@ -145,7 +145,7 @@ class Host:
         self.process: Process | None = None
         self.ike_filter = SimulatedIkeFilter(clock)
         self.has_nftables = self.reports_unknown_keys = True
-        self.boots = 0
+        self.starts = 0
         self.drops_esp = False
         self.forwards_in_udp: dict[int, bool] = {}
         """By inbound SPI, the encapsulation of the SAs that gossipsa has added without the IKE daemon."""
@@ -156,7 +156,7 @@ class Host:
         """The trust list on disk, if any."""
         self.members: tuple[Endpoint, ...] = ()
         """The members' endpoints, as stored on disk."""
-        self.called_owners: tuple[GatewayInstance, ...] = ()
+        self.redirected_owners: tuple[GatewayInstance, ...] = ()
         """The owners whose clients this gateway has redirected, as stored on disk."""
         self.ends: tuple[SessionEnd, ...] = ()
         """The ended sessions, as stored on disk."""
@@ -170,7 +170,7 @@ class Host:
         self._trace = trace
         self._random_stream = random_stream
         self._backlog: list[Callable[[], None]] = []
-        self._signs_awaited: OrderedDict[bytes, GatewayName] = OrderedDict()
+        self._probes_awaited: OrderedDict[bytes, GatewayName] = OrderedDict()
         self._serial = 0
         self._powered = 0
         self._ike_daemons = 0
@@ -284,9 +284,9 @@ class Host:
         """Start a new gossipsa instance, and tell it the state of the IKE daemon."""
         if self.process is not None or not self.is_up:
             return
-        self.boots += 1
+        self.starts += 1
         self.ike_filter.delete()
-        boot = BootId(self.random_stream("boot", self.boots).randbytes(BOOT_ID_BYTES))
+        boot = BootId(self.random_stream("boot", self.starts).randbytes(BOOT_ID_BYTES))
         self.process = process = self._world.start_process(self, boot)
         if self.is_paused:
             process.pause()
@@ -405,18 +405,18 @@ class Host:
             self.process.pause()
         self._broke("host-paused")
 
-    def go_on(self) -> None:
+    def resume(self) -> None:
         """Resume the host, and deliver the packets that were queued meanwhile."""
         if not self.is_up or not self.is_paused:
             return
         self.is_paused = False
-        self.host_clock.go_on()
+        self.host_clock.resume()
         self._broke("host-resumed")
         backlog, self._backlog = self._backlog, []
         for arrival in backlog:
             arrival()
         if self.process is not None:
-            self.process.go_on()
+            self.process.resume()
 
     def clock_jumps(self, forward_ns: int) -> None:
         """Make the monotonic clock jump forward."""
@@ -483,13 +483,13 @@ class Host:
             self._feed(AddressProbeReceived(source=source, destination=destination, data=data))
             return
         spi = data[:8]
-        if spi in self._signs_awaited and is_sign_of_life(data, spi_i=spi):
-            gateway = self._signs_awaited.pop(spi)
+        if spi in self._probes_awaited and is_probe_response(data, spi_i=spi):
+            gateway = self._probes_awaited.pop(spi)
             self._feed(inputs.IkeProbeAnswered(gateway=gateway, address=source.address))
             return
-        keepalive = decode_knock(data)
+        keepalive = decode_keepalive(data)
         if keepalive is not None:
-            self._feed(PinholeKeepaliveReceived(source=source, destination=destination, knock=keepalive))
+            self._feed(PinholeKeepaliveReceived(source=source, destination=destination, keepalive=keepalive))
             return
         datagram = peek_datagram(data)
         if datagram is not None:
@@ -551,8 +551,8 @@ class Host:
             header = decode_header(data)
         except PeerError:
             header = None
-        is_for_helper = peek_datagram(data) is not None or decode_answer(data) is not None
-        if header is not None and header.next_payload == PayloadType.SK and not is_for_helper:
+        is_for_agent = peek_datagram(data) is not None or decode_answer(data) is not None
+        if header is not None and header.next_payload == PayloadType.SK and not is_for_agent:
             offset = HEADER_BYTES + _SK_HEADER_BYTES
             digest = hashlib.blake2b(data, digest_size=8).digest()
             self._world.observe(
@@ -687,15 +687,15 @@ class Host:
             EventReported(gateway=self.name, event=report.event, detail=report.detail, client=client)
         )
 
-    def emptied(self, *, ends: bool) -> None:
+    def drain_changed(self, *, ends: bool) -> None:
         """Tell the checkers that a drain begins or ends."""
-        self._world.observe(GatewayEmptied(gateway=self.name, ends=ends))
+        self._world.observe(DrainChanged(gateway=self.name, ends=ends))
 
-    def expect_sign_of_life(self, spi: bytes, gateway: GatewayName) -> None:
+    def expect_probe_response(self, spi: bytes, gateway: GatewayName) -> None:
         """Treat a response with this SPI as the answer to a liveness probe of `gateway`."""
-        self._signs_awaited[spi] = gateway
-        while len(self._signs_awaited) > _PROBES_MAX:
-            self._signs_awaited.popitem(last=False)
+        self._probes_awaited[spi] = gateway
+        while len(self._probes_awaited) > _PROBES_MAX:
+            self._probes_awaited.popitem(last=False)
 
     # Sequence number counters.
 
@@ -722,7 +722,7 @@ class Host:
         def read() -> None:
             if not process.is_alive:
                 return
-            self._fence_own_keys()
+            self._limit_own_keys()
             for known in tuple(self.ike_daemon or ()) if process.is_running else ():
                 self.complete_deletion(known)
             counters = self.read_counters()
@@ -733,11 +733,11 @@ class Host:
                 process.feed(self.witness.take({sa.id: sa for sa in self.kernel.sas()}, samples.values()))
             self.clock.after(COUNTER_INTERVAL_NS, read)
 
-        self.clock.after(self.random_stream("counters", self.boots).randrange(COUNTER_INTERVAL_NS), read)
+        self.clock.after(self.random_stream("counters", self.starts).randrange(COUNTER_INTERVAL_NS), read)
 
-    def _fence_own_keys(self) -> None:
+    def _limit_own_keys(self) -> None:
         """Set packet limits on keys negotiated here before they reach the lanes, as the daemon does."""
-        near = [sa for sa in self.kernel.sas() if not self.is_own(sa.id.destination) and needs_fence(sa)]
+        near = [sa for sa in self.kernel.sas() if not self.is_own(sa.id.destination) and needs_limit(sa)]
         self.kernel.set_packet_limits([creator_limit(sa) for sa in near])
 
     def _feed(self, event: inputs.Input) -> None:

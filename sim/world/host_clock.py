@@ -54,7 +54,7 @@ class HostClock:
         self._settle()
         self._stands = True
 
-    def go_on(self) -> None:
+    def resume(self) -> None:
         self._settle()
         self._stands = False
 

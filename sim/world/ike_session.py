@@ -99,7 +99,7 @@ class _Request:
 
 
 @dataclass(slots=True, kw_only=True)
-class _UnderWay:
+class _InFlight:
     request: _Request
     spis: IkeSpis
     message_id: int
@@ -143,7 +143,7 @@ class IkeSession:
         # request with that message ID.
         self._compares_requests = bool(random.getrandbits(1))
         self._waiting: deque[_Request] = deque(maxlen=16)
-        self._in_flight: _UnderWay | None = None
+        self._in_flight: _InFlight | None = None
         self._closed = False
         self.ivs: SequentialIvs | None = None
         """Set for a gateway's side."""
@@ -413,11 +413,11 @@ class IkeSession:
         if not message_id:
             # charon's ha plugin takes 0 for a missing value.
             return
-        under_way = self._in_flight
+        in_flight = self._in_flight
         self._abort()
-        if under_way is not None and under_way.spis == self.state.ike_sa.spis:
+        if in_flight is not None and in_flight.spis == self.state.ike_sa.spis:
             # The next request reuses this message ID, because charon advances it only on a response.
-            self._set_current(message_id_initiator=under_way.message_id)
+            self._set_current(message_id_initiator=in_flight.message_id)
         expected = self.state.ike_sa.message_id_responder
         if message_id > expected or (is_repeated and message_id == expected - 1):
             for child in self.state.children:
@@ -465,23 +465,23 @@ class IkeSession:
         return self._keys[ike_sa.spis]
 
     def _receive_response(self, spis: IkeSpis, message: Message) -> None:
-        under_way = self._in_flight
+        in_flight = self._in_flight
         current = self.state.ike_sa
         awaited = (
-            (under_way.spis, under_way.message_id)
-            if under_way is not None
+            (in_flight.spis, in_flight.message_id)
+            if in_flight is not None
             else (current.spis, current.message_id_initiator)
         )
         if (spis, message.message_id) != awaited:
             return
-        if under_way is None or message.exchange != under_way.request.exchange:
+        if in_flight is None or message.exchange != in_flight.request.exchange:
             # charon deletes the IKE_SA if another sender has used the message ID of its next request. It logs
             # "received INFORMATIONAL response, but expected EXCHANGE_TYPE_UNDEFINED".
             self._finish()
             self._owner.session_confused(self)
             return
         self._finish()
-        under_way.request.complete(message)
+        in_flight.request.complete(message)
         self._next()
 
     def _receive_request(self, ike_sa: IkeSa, message: Message, data: bytes, source: Endpoint) -> None:
@@ -668,33 +668,33 @@ class IkeSession:
             if not self._takes_iv(ike_sa.spis, message_id):
                 return
             data = self._seal(ike_sa, request.exchange, message_id, payloads, is_response=False)
-            self._in_flight = _UnderWay(request=request, spis=ike_sa.spis, message_id=message_id, data=data)
+            self._in_flight = _InFlight(request=request, spis=ike_sa.spis, message_id=message_id, data=data)
             if request.is_rekey:
                 self.rekeying_since_ns = self._clock.now_ns
             self._set_current(message_id_initiator=message_id + 1)
             self._report()
             self._transmit(self._in_flight)
 
-    def _transmit(self, under_way: _UnderWay) -> None:
-        if self._in_flight is not under_way or self._is_suspended:
+    def _transmit(self, in_flight: _InFlight) -> None:
+        if self._in_flight is not in_flight or self._is_suspended:
             return
-        if under_way.spis != self.state.ike_sa.spis:
+        if in_flight.spis != self.state.ike_sa.spis:
             # The peer has rekeyed the IKE_SA. The old one takes its unanswered request with it when deleted.
             self._put_off()
             self._next()
             return
         waits_ns = self._own_waits_ns
-        if under_way.sendings == len(waits_ns):
-            self.abandoned_ns = under_way.sent_ns[-1]
+        if in_flight.sendings == len(waits_ns):
+            self.abandoned_ns = in_flight.sent_ns[-1]
             self._finish()
             self._owner.session_gave_up(self)
             self._next()
             return
-        wait_ns = waits_ns[under_way.sendings]
-        under_way.sendings += 1
-        under_way.sent_ns = (*under_way.sent_ns, self._clock.now_ns)
-        under_way.timer = self._clock.after(wait_ns, lambda: self._transmit(under_way))
-        self._owner.send_ike(under_way.data, self.state.ike_sa.remote)
+        wait_ns = waits_ns[in_flight.sendings]
+        in_flight.sendings += 1
+        in_flight.sent_ns = (*in_flight.sent_ns, self._clock.now_ns)
+        in_flight.timer = self._clock.after(wait_ns, lambda: self._transmit(in_flight))
+        self._owner.send_ike(in_flight.data, self.state.ike_sa.remote)
 
     def _abort(self) -> None:
         """Do what charon does when it is given a message ID."""

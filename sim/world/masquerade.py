@@ -1,7 +1,7 @@
 """A cluster in which every client is behind a symmetric NAT.
 
 The NAT maps a client to a different address for each gateway, admits only replies, and drops a mapping after
-30 s without outbound traffic. With `has_helpers`, each client runs the client agent.
+30 s without outbound traffic. With `has_agents`, each client runs the client agent.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from ipaddress import IPv4Address
 
 from gossipsa.agent.connection import Connection
 from gossipsa.agent.pinhole_keeper import PinholeKeeper
-from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_answer, encode_knock
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_answer, encode_keepalive
 from gossipsa.identifiers import Endpoint, IpAddress
 from sim.engine.virtual_clock import SECOND_NS
 from sim.world.client import Client
@@ -27,12 +27,12 @@ _LOOK_INTERVAL_NS = SECOND_NS // 2
 class MasqueradedCluster(Cluster):
     """A cluster that passes all client traffic through NAT mappings."""
 
-    def __init__(self, settings: ClusterSettings, *, seed: int, has_helpers: bool) -> None:
+    def __init__(self, settings: ClusterSettings, *, seed: int, has_agents: bool) -> None:
         super().__init__(settings, seed=seed)
-        self._has_helpers = has_helpers
+        self._has_agents = has_agents
         self._seen_at: dict[tuple[str, str], Endpoint] = {}
         """By client and gateway: the client's public endpoint."""
-        self._ways: dict[tuple[str, str], int] = {}
+        self._mappings: dict[tuple[str, str], int] = {}
         """By client and gateway: when the NAT mapping expires."""
         self._keepers: dict[str, PinholeKeeper] = {}
 
@@ -44,8 +44,8 @@ class MasqueradedCluster(Cluster):
                 endpoint = Endpoint(_NAT_NETWORK + len(self._seen_at), IKE_PORT)
             self._seen_at[name, host.name] = endpoint
             self._ever_at[str(endpoint.address)] = name
-        self._ways[name, gateway.name] = self.clock.now_ns + _REMEMBERED_NS
-        if self._has_helpers:
+        self._mappings[name, gateway.name] = self.clock.now_ns + _REMEMBERED_NS
+        if self._has_agents:
             self._keepers[name] = PinholeKeeper()
             self.clock.every(_LOOK_INTERVAL_NS, lambda: self._look(client))
         return client
@@ -56,12 +56,12 @@ class MasqueradedCluster(Cluster):
     def client_at(self, address: IpAddress, host: Host) -> Client | None:
         for (name, gateway), endpoint in self._seen_at.items():
             if gateway == host.name and endpoint.address == address:
-                is_open = self.clock.now_ns < self._ways.get((name, gateway), 0)
+                is_open = self.clock.now_ns < self._mappings.get((name, gateway), 0)
                 return self.clients[name] if is_open else None
         return None
 
     def send_from_client(self, client: Client, data: bytes, to: IpAddress, *, is_ike: bool) -> None:
-        self._ways[client.name, self._by_ike[to].name] = self.clock.now_ns + _REMEMBERED_NS
+        self._mappings[client.name, self._by_ike[to].name] = self.clock.now_ns + _REMEMBERED_NS
         super().send_from_client(client, data, to, is_ike=is_ike)
 
     def send_to_client_or_gateway(
@@ -78,9 +78,9 @@ class MasqueradedCluster(Cluster):
 
     def lie(self, name: str) -> None:
         """Send all gateways a forged pinhole keepalive, as an attacker who knows the client's SPIs could."""
-        keepalive = _connection(self.clients[name]).knock
+        keepalive = _connection(self.clients[name]).keepalive
         for host in self.hosts.values():
-            host.receive_ike(encode_knock(keepalive), LIAR, Endpoint(host.ike_address, IKE_PORT))
+            host.receive_ike(encode_keepalive(keepalive), LIAR, Endpoint(host.ike_address, IKE_PORT))
 
     def _look(self, client: Client) -> None:
         if self.clients[client.name] is not client or client.is_dismissed:
@@ -97,7 +97,7 @@ def _connection(client: Client) -> Connection:
         name=client.name,
         local=client.endpoint,
         gateway=state.ike_sa.remote,
-        knock=PinholeKeepalive(state.ike_sa.spis, state.children[-1].outbound_spi),
+        keepalive=PinholeKeepalive(state.ike_sa.spis, state.children[-1].outbound_spi),
     )
 
 

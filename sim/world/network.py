@@ -140,12 +140,12 @@ class Network:
     def cut(
         self, sources: Iterable[str], destinations: Iterable[str], traffic: frozenset[Traffic] = ALL_TRAFFIC
     ) -> Cut:
-        """Cuts one direction until `mend`."""
+        """Cuts one direction until `repair`."""
         cut = Cut(sources=frozenset(sources), destinations=frozenset(destinations), traffic=traffic)
         self.cuts.append(cut)
         return cut
 
-    def mend(self, cut: Cut) -> None:
+    def repair(self, cut: Cut) -> None:
         """Remove a cut, if it still exists."""
         if cut in self.cuts:
             self.cuts.remove(cut)
@@ -213,11 +213,11 @@ class Network:
             self.clock.after(self._link(source, destination).latency_ns, deliver)
 
     def _loses_once(self, source: str, destination: str) -> bool:
-        for way in (("from", source), ("to", destination)):
-            if way in self.single_losses:
-                self.single_losses[way] -= 1
-                if not self.single_losses[way]:
-                    del self.single_losses[way]
+        for key in (("from", source), ("to", destination)):
+            if key in self.single_losses:
+                self.single_losses[key] -= 1
+                if not self.single_losses[key]:
+                    del self.single_losses[key]
                     return True
         return False
 

@@ -108,7 +108,7 @@ class Process:
         """Stops scheduling the process."""
         self._paused = True
 
-    def go_on(self) -> None:
+    def resume(self) -> None:
         """Resume the process."""
         self._paused = False
         self._drain()

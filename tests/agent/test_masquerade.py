@@ -12,9 +12,9 @@ PATIENCE_NS = 3 * SECOND_NS
 """Clients without a NAT are served again after 1 to 2 s."""
 
 
-def after_a_death(*, has_helpers: bool, has_liar: bool = False) -> set[str]:
+def after_a_death(*, has_agents: bool, has_liar: bool = False) -> set[str]:
     """Returns the clients that are served though their gateway died."""
-    cluster = MasqueradedCluster(SETTINGS, seed=3, has_helpers=has_helpers)
+    cluster = MasqueradedCluster(SETTINGS, seed=3, has_agents=has_agents)
     for checker in (NumbersAreUsedOnce, NoSendingBeforeAnswer):
         cluster.watchers.append(checker(cluster, Patience()))
     cluster.start()
@@ -40,12 +40,12 @@ def after_a_death(*, has_helpers: bool, has_liar: bool = False) -> set[str]:
 
 
 def test_clients_that_keep_doors_open_go_on() -> None:
-    assert after_a_death(has_helpers=True)
+    assert after_a_death(has_agents=True)
 
 
 def test_clients_without_doors_are_cut_off() -> None:
-    assert not after_a_death(has_helpers=False)
+    assert not after_a_death(has_agents=False)
 
 
 def test_who_knocks_in_the_name_of_clients_holds_nobody_up() -> None:
-    assert after_a_death(has_helpers=True, has_liar=True)
+    assert after_a_death(has_agents=True, has_liar=True)

@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from gossipsa.agent.connection import Connection, connections_in, outgoing_in
-from gossipsa.agent.pinhole_keeper import KNOCK_INTERVAL_NS, PinholeKeeper, may_be_gateway
-from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_knock, encode_answer
+from gossipsa.agent.pinhole_keeper import KEEPALIVE_INTERVAL_NS, PinholeKeeper, may_be_gateway
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_keepalive, encode_answer
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import IkeSpis
 
@@ -18,7 +18,7 @@ WORK = Connection(
     name="work",
     local=LOCAL,
     gateway=GATEWAY,
-    knock=PinholeKeepalive(IkeSpis(b"initiate", b"respond!"), 0xC1234567),
+    keepalive=PinholeKeepalive(IkeSpis(b"initiate", b"respond!"), 0xC1234567),
 )
 
 
@@ -32,7 +32,7 @@ def keeper_with_doors() -> PinholeKeeper:
     keeper = PinholeKeeper()
     keeper.see([WORK])
     assert knocked_at(keeper, 0) == [GATEWAY]
-    assert keeper.hear(GATEWAY, encode_answer(WORK.knock, (SECOND.address, THIRD.address)))
+    assert keeper.hear(GATEWAY, encode_answer(WORK.keepalive, (SECOND.address, THIRD.address)))
     assert knocked_at(keeper, _S) == [SECOND, THIRD]
     return keeper
 
@@ -40,16 +40,16 @@ def keeper_with_doors() -> PinholeKeeper:
 def test_gateways_that_the_own_one_names_are_knocked_at_again_and_again() -> None:
     keeper = keeper_with_doors()
     assert knocked_at(keeper, 2 * _S) == []
-    assert knocked_at(keeper, _S + KNOCK_INTERVAL_NS) == [GATEWAY, SECOND, THIRD]
-    assert knocked_at(keeper, _S + 2 * KNOCK_INTERVAL_NS) == [SECOND, THIRD]
-    assert keeper.next_deadline_ns() == _S + 3 * KNOCK_INTERVAL_NS
+    assert knocked_at(keeper, _S + KEEPALIVE_INTERVAL_NS) == [GATEWAY, SECOND, THIRD]
+    assert knocked_at(keeper, _S + 2 * KEEPALIVE_INTERVAL_NS) == [SECOND, THIRD]
+    assert keeper.next_deadline_ns() == _S + 3 * KEEPALIVE_INTERVAL_NS
 
 
 def test_knock_says_whose_it_is() -> None:
     keeper = PinholeKeeper()
     keeper.see([WORK])
     (sent,) = keeper.take_due(0)
-    assert decode_knock(sent.data) == WORK.knock
+    assert decode_keepalive(sent.data) == WORK.keepalive
 
 
 def test_gateways_that_the_user_names_need_no_answer() -> None:
@@ -62,8 +62,8 @@ def test_after_a_takeover_the_new_gateway_is_asked_and_the_ways_stay_open() -> N
     keeper = keeper_with_doors()
     keeper.see([msgspec.structs.replace(WORK, gateway=SECOND)])
     assert knocked_at(keeper, 2 * _S) == [SECOND]
-    assert knocked_at(keeper, _S + KNOCK_INTERVAL_NS) == [THIRD]
-    assert [others for _, others, _ in keeper.doors()] == [(THIRD.address,)]
+    assert knocked_at(keeper, _S + KEEPALIVE_INTERVAL_NS) == [THIRD]
+    assert [others for _, others, _ in keeper.pinholes()] == [(THIRD.address,)]
 
 
 def test_from_another_network_all_ways_begin_anew() -> None:
@@ -77,11 +77,11 @@ def test_from_another_network_all_ways_begin_anew() -> None:
 
 def test_rekey_keeps_what_is_known_and_knocks_in_the_new_name() -> None:
     keeper = keeper_with_doors()
-    knock = PinholeKeepalive(IkeSpis(b"anothers", b"newspis!"), 7)
-    keeper.see([msgspec.structs.replace(WORK, knock=knock)])
+    keepalive = PinholeKeepalive(IkeSpis(b"anothers", b"newspis!"), 7)
+    keeper.see([msgspec.structs.replace(WORK, keepalive=keepalive)])
     sent = list(keeper.take_due(2 * _S))
     assert [each.destination for each in sent] == [SECOND, THIRD]
-    assert {decode_knock(each.data) for each in sent} == {knock}
+    assert {decode_keepalive(each.data) for each in sent} == {keepalive}
 
 
 def test_connections_that_end_are_forgotten() -> None:
@@ -92,12 +92,12 @@ def test_connections_that_end_are_forgotten() -> None:
 
 
 def test_two_connections_of_one_name_are_two() -> None:
-    other = msgspec.structs.replace(WORK, knock=PinholeKeepalive(IkeSpis(b"second01", b"second02"), 9))
+    other = msgspec.structs.replace(WORK, keepalive=PinholeKeepalive(IkeSpis(b"second01", b"second02"), 9))
     keeper = keeper_with_doors()
     keeper.see([WORK, other])
-    assert len(list(keeper.doors())) == 2
+    assert len(list(keeper.pinholes())) == 2
     keeper.see([WORK])
-    assert [others for _, others, _ in keeper.doors()] == [(SECOND.address, THIRD.address)]
+    assert [others for _, others, _ in keeper.pinholes()] == [(SECOND.address, THIRD.address)]
 
 
 @pytest.mark.parametrize("fault", ["stranger", "unasked", "other connection"])
@@ -106,9 +106,11 @@ def test_only_the_own_gateway_is_believed_when_it_was_asked(fault: str) -> None:
     keeper.see([WORK])
     if fault != "unasked":
         knocked_at(keeper, 0)
-    knock = PinholeKeepalive(IkeSpis(bytes(8), bytes(8)), 1) if fault == "other connection" else WORK.knock
+    keepalive = (
+        PinholeKeepalive(IkeSpis(bytes(8), bytes(8)), 1) if fault == "other connection" else WORK.keepalive
+    )
     source = THIRD if fault == "stranger" else GATEWAY
-    assert not keeper.hear(source, encode_answer(knock, (SECOND.address,)))
+    assert not keeper.hear(source, encode_answer(keepalive, (SECOND.address,)))
     assert knocked_at(keeper, 1) == ([GATEWAY] if fault == "unasked" else [])
 
 
@@ -158,7 +160,7 @@ def test_connection_stays_when_its_gateway_has_rekeyed_the_ike_sa() -> None:
     rekeyed = listed(initiator="no")
     assert list(connections_in(rekeyed, outgoing={"work"})) == [WORK]  # type: ignore[arg-type]
     with_address = listed(initiator="no", **{"local-vips": ["10.9.0.1"]})  # type: ignore[arg-type]
-    assert [each.knock for each in connections_in(with_address)] == [WORK.knock]  # type: ignore[arg-type]
+    assert [each.keepalive for each in connections_in(with_address)] == [WORK.keepalive]  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(

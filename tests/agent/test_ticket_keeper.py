@@ -9,7 +9,7 @@ from gossipsa.agent.connection import Connection
 from gossipsa.agent.datagram import AgentDatagram
 from gossipsa.agent.keeper import Keeper
 from gossipsa.agent.ticket_keeper import TicketStatus
-from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_knock
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_keepalive
 from gossipsa.core.model.ticket_datagrams import (
     BringTicket,
     FetchTicket,
@@ -40,7 +40,7 @@ WORK = Connection(
     name="work",
     local=LOCAL,
     gateway=FIRST,
-    knock=PinholeKeepalive(IkeSpis(b"initiate", b"respond!"), 0xC1234567),
+    keepalive=PinholeKeepalive(IkeSpis(b"initiate", b"respond!"), 0xC1234567),
 )
 KEY = channel_key(b"k" * 20, b"")
 ISSUED = Issued(
@@ -76,16 +76,16 @@ class Laptop:
         return found
 
     def hear_issued(self, issued: Issued, *, source: Endpoint = FIRST, key: Secret = KEY) -> bool:
-        data = seal(WORK.knock, issued, key=key, nonce=bytes(24))
+        data = seal(WORK.keepalive, issued, key=key, nonce=bytes(24))
         return self.keeper.hear(source, data, now_ns=self.now_ns)
 
     def hear_asked(self, gateway: Endpoint, *, mark: bytes | None = None, cookie: bytes = b"c" * 16) -> bool:
         asked = BringTicket(gateway=mark or MARKS[gateway], cookie=cookie)
-        return self.keeper.hear(gateway, encode_clear(WORK.knock, asked), now_ns=self.now_ns)
+        return self.keeper.hear(gateway, encode_clear(WORK.keepalive, asked), now_ns=self.now_ns)
 
     def hear_outcome(self, gateway: Endpoint, result: Result, *, cookie: bytes = b"c" * 16) -> bool:
         outcome = Outcome(cookie=cookie, result=result)
-        return self.keeper.hear(gateway, encode_clear(WORK.knock, outcome), now_ns=self.now_ns)
+        return self.keeper.hear(gateway, encode_clear(WORK.keepalive, outcome), now_ns=self.now_ns)
 
     def brings_to(self, *, after_s: float = 0) -> list[Endpoint]:
         return [each.destination for each, _ in self.sent(Resume, after_s=after_s)]
@@ -127,7 +127,7 @@ def test_ticket_is_fetched_again_with_each_keepalive_and_kept_if_it_is_the_same(
 
 
 def test_ticket_is_fetched_when_its_gateway_says_so_and_once_a_second_at_most(laptop: Laptop) -> None:
-    hint = seal(WORK.knock, Outdated(), key=KEY, nonce=bytes(24))
+    hint = seal(WORK.keepalive, Outdated(), key=KEY, nonce=bytes(24))
     laptop.now_ns += 10 * _S
     assert laptop.keeper.hear(FIRST, hint, now_ns=laptop.now_ns)
     assert len(laptop.sent(FetchTicket)) == 1
@@ -140,7 +140,7 @@ def test_ticket_is_fetched_when_its_gateway_says_so_and_once_a_second_at_most(la
 @pytest.mark.parametrize("fault", ["stranger", "other key"])
 def test_nobody_else_has_a_ticket_fetched(laptop: Laptop, fault: str) -> None:
     key = channel_key(b"x", b"") if fault == "other key" else KEY
-    hint = seal(WORK.knock, Outdated(), key=key, nonce=bytes(24))
+    hint = seal(WORK.keepalive, Outdated(), key=key, nonce=bytes(24))
     assert not laptop.keeper.hear(SECOND if fault == "stranger" else FIRST, hint, now_ns=0)
     assert laptop.sent(FetchTicket, after_s=19) == []
 
@@ -155,7 +155,7 @@ def test_ticket_is_brought_to_who_asks_and_signed_for_it_alone(laptop: Laptop) -
     assert resume.ticket == ISSUED.ticket
     assert is_signed_resume(resume, gateway=MARKS[THIRD], key=fetch.key)
     assert not is_signed_resume(resume, gateway=MARKS[SECOND], key=fetch.key)
-    assert laptop.hear_outcome(THIRD, Result.CALLING)
+    assert laptop.hear_outcome(THIRD, Result.REDIRECTING)
     assert len(laptop.sent(FetchTicket, after_s=1)) == 1
     assert laptop.status is TicketStatus.BROUGHT
 
@@ -163,7 +163,7 @@ def test_ticket_is_brought_to_who_asks_and_signed_for_it_alone(laptop: Laptop) -
 def test_gateway_that_was_suspected_and_answers_is_no_news(laptop: Laptop) -> None:
     laptop.hear_asked(THIRD)
     laptop.sent(Resume)
-    laptop.hear_outcome(THIRD, Result.CALLING)
+    laptop.hear_outcome(THIRD, Result.REDIRECTING)
     assert len(laptop.sent(FetchTicket)) == 1
     assert laptop.status is TicketStatus.KEPT
     laptop.hear_issued(msgspec.structs.replace(ISSUED, ticket=b""))
@@ -249,7 +249,7 @@ def test_who_took_the_ticket_has_time_to_call_as_long_as_it_lives(laptop: Laptop
     laptop.hear_asked(THIRD)
     laptop.sent(Resume)
     for _ in range(4):
-        laptop.hear_outcome(SECOND, Result.CALLING)
+        laptop.hear_outcome(SECOND, Result.REDIRECTING)
         assert laptop.brings_to(after_s=4.9) == []
         last = laptop.brings_to(after_s=0.1)
     assert last == [THIRD]
@@ -259,7 +259,7 @@ def test_who_took_the_ticket_and_died_is_not_the_last(laptop: Laptop) -> None:
     laptop.hear_asked(SECOND)
     laptop.hear_asked(THIRD)
     laptop.sent(Resume)
-    laptop.hear_outcome(SECOND, Result.CALLING)
+    laptop.hear_outcome(SECOND, Result.REDIRECTING)
     assert laptop.brings_to(after_s=5) == [SECOND]
     assert laptop.brings_to(after_s=2.9) == []
     assert laptop.brings_to(after_s=0.1) == [THIRD]
@@ -303,8 +303,8 @@ def test_nothing_that_could_not_be_sent_counts_as_unanswered(laptop: Laptop) -> 
 
 @pytest.mark.parametrize("change", ["taken over", "rekeyed"])
 def test_ticket_is_not_current_after_a_change_of_what_it_names(laptop: Laptop, change: str) -> None:
-    knock = PinholeKeepalive(IkeSpis(b"anothers", b"newspis!"), 7)
-    changed = {"gateway": SECOND} if change == "taken over" else {"knock": knock}
+    keepalive = PinholeKeepalive(IkeSpis(b"anothers", b"newspis!"), 7)
+    changed = {"gateway": SECOND} if change == "taken over" else {"keepalive": keepalive}
     laptop.see(msgspec.structs.replace(WORK, **changed))
     assert laptop.status is TicketStatus.NONE
     laptop.hear_asked(THIRD)
@@ -393,6 +393,6 @@ def test_without_a_ticket_it_is_asked_for_less_and_less_often() -> None:
 def test_without_a_key_there_are_knocks_alone() -> None:
     laptop = Laptop()
     laptop.see(msgspec.structs.replace(WORK, gateway=SECOND), key=None)
-    assert [decode_knock(each.data) for each in laptop.keeper.take_due(0)] == [WORK.knock]
+    assert [decode_keepalive(each.data) for each in laptop.keeper.take_due(0)] == [WORK.keepalive]
     # It was rekeyed that moment: the next look may find one.
     assert list(laptop.keeper.tickets.without_key())

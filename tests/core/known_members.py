@@ -22,7 +22,7 @@ class KnownMembers(Members):
         self.instances[instance.gateway], self.states[instance.gateway] = successor, MemberState.ALIVE
         return successor
 
-    def holder(self, name: GatewayName) -> GatewayInstance | None:
+    def instance(self, name: GatewayName) -> GatewayInstance | None:
         return self.instances.get(name)
 
     def is_alive(self, name: GatewayName) -> bool:

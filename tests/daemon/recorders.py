@@ -29,7 +29,7 @@ from gossipsa.backends.kernel.backend import (
     SetPacketLimit,
 )
 from gossipsa.backends.kernel.sa_keys import KeyedSa, SaKey
-from gossipsa.backends.memory.ike_daemon import DirectInstall
+from gossipsa.backends.memory.ike_daemon import MemoryIkeDaemon
 from gossipsa.backends.memory.sad import MemorySad
 from gossipsa.core.model.effects import (
     ActivateClient,
@@ -244,8 +244,8 @@ class RecordingKernel:
         return self._ike_messages
 
 
-class RecordingIke(DirectInstall):
-    """DirectInstall that writes into the kernel's record, and refuses what it is told to.
+class RecordingIke(MemoryIkeDaemon):
+    """MemoryIkeDaemon that writes into the kernel's record, and refuses what it is told to.
 
     Attributes:
         refuses: operations that fail: await_configured, import, activate, expect, forget, adopt.

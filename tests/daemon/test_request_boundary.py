@@ -146,7 +146,7 @@ async def test_connections_to_gateways_survive_a_lack_of_descriptors() -> None:
                 streams.send(GatewayName("b"), destination, b"queued")
                 await reaches(Count.STREAM_CONNECTS_FAILED, 2)
             await reaches(Count.FRAMES_SENT, 1)
-            assert frames.under_way() == 0
+            assert frames.in_flight() == 0
             nursery.cancel_scope.cancel()
 
 

@@ -16,9 +16,9 @@ from gossipsa.agent.settings import load_client_settings
 from gossipsa.core.model.pinhole_datagrams import (
     PinholeKeepalive,
     decode_answer,
-    decode_knock,
+    decode_keepalive,
     encode_answer,
-    encode_knock,
+    encode_keepalive,
 )
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint
@@ -29,8 +29,8 @@ from tests.fuzz.target import Syntax, Target, name_of
 
 _FILE_BYTES_MAX = 64 << 10
 _GATEWAY = Endpoint(IPv4Address("192.0.2.1"), 4500)
-_KNOCK = PinholeKeepalive(IkeSpis(b"initiate", b"respond!"), 7)
-_ANSWER = encode_answer(_KNOCK, (IPv4Address("192.0.2.7"), IPv6Address("2001:db8::7")))
+_KEEPALIVE = PinholeKeepalive(IkeSpis(b"initiate", b"respond!"), 7)
+_ANSWER = encode_answer(_KEEPALIVE, (IPv4Address("192.0.2.7"), IPv6Address("2001:db8::7")))
 _REPORT = ClientReport(
     connections=(ConnectionReport(name="work", gateway="192.0.2.1", others=(), answer=StandbyList.GIVEN),)
 )
@@ -39,15 +39,15 @@ _REPORT = ClientReport(
 def targets() -> Iterator[Target]:
     keeper = PinholeKeeper()
     local = Endpoint(IPv4Address("10.0.0.2"), 4500)
-    keeper.see([Connection(name="work", local=local, gateway=_GATEWAY, knock=_KNOCK)])
+    keeper.see([Connection(name="work", local=local, gateway=_GATEWAY, keepalive=_KEEPALIVE)])
     list(keeper.take_due(0))
     yield Target(
         name="knocks",
-        run=lambda data: (decode_knock(data), decode_answer(data), keeper.hear(_GATEWAY, data)),
+        run=lambda data: (decode_keepalive(data), decode_answer(data), keeper.hear(_GATEWAY, data)),
         refuses=(),
-        seeds=(encode_knock(_KNOCK), _ANSWER),
+        seeds=(encode_keepalive(_KEEPALIVE), _ANSWER),
         input_bytes_max=MESSAGE_BYTES_MAX,
-        covers=(name_of(decode_knock), name_of(decode_answer), name_of(PinholeKeeper.hear)),
+        covers=(name_of(decode_keepalive), name_of(decode_answer), name_of(PinholeKeeper.hear)),
     )
     for name, read, seed in (
         ("client-configuration", load_client_settings, b'gateways = ["vpn2.example.net"]\nport = 4500\n'),

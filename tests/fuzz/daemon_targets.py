@@ -48,16 +48,16 @@ from gossipsa.config_files.seeds import parse_seed
 from gossipsa.daemon.admin import admin, admin_client
 from gossipsa.daemon.config import load_configuration
 from gossipsa.daemon.state.state_files import (
-    CALLED_FILE,
     GATEWAYS_FILE,
     MEMBERS_FILE,
     PINNED_FILE,
+    REDIRECTED_OWNERS_FILE,
     SITES_FILE,
     STOPPED_FILE,
-    read_called_owners,
     read_gateways,
     read_members,
     read_pins,
+    read_redirected_owners,
     read_sites,
     read_stopped,
 )
@@ -429,7 +429,7 @@ def _operator() -> Iterator[Target]:
         refuses=(),
         seeds=(b"000102030405060708090a0b0c0d0e0f alpha\n" + b"0" * 32 + b" b c\n",),
         input_bytes_max=_FILE_BYTES_MAX,
-        covers=(name_of(read_called_owners),),
+        covers=(name_of(read_redirected_owners),),
         syntax=Syntax.TEXT,
     )
     yield Target(
@@ -478,8 +478,8 @@ def _members_of_file(data: bytes) -> object:
 
 def _called_owners_of_file(data: bytes) -> object:
     files = directory()
-    (files / CALLED_FILE).write_bytes(data)
-    return read_called_owners(files)
+    (files / REDIRECTED_OWNERS_FILE).write_bytes(data)
+    return read_redirected_owners(files)
 
 
 def _gateways_of_file(data: bytes) -> object:

@@ -13,14 +13,14 @@ from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import HEADER_BYTES, MESSAGE_BYTES_MAX, decode_header
 from gossipsa.ikev2.keymat import IkeKeys
-from gossipsa.ikev2.liveness import is_sign_of_life
+from gossipsa.ikev2.liveness import is_probe_response
 from gossipsa.ikev2.message import decode_message, open_message, peek_header
 from gossipsa.ikev2.notify import decode_notify
 from gossipsa.ikev2.payloads import decode_chain
 from gossipsa.ikev2.registry import PayloadType
 from gossipsa.ipsec.esp import EspCipher, EspKeys, open_esp, peek_esp, seal_esp
 from gossipsa.ipsec.transforms import EncryptionTransform
-from tests.core.failover.message_ids.test_expected_requests import EXPECTED, Taker, request
+from tests.core.failover.message_ids.test_expected_requests import EXPECTED, Standby, request
 from tests.core.failover.message_ids.test_used_message_ids import SPOKE_NS, Session
 from tests.core.failover.switchover.test_stray_clients import Keeper
 from tests.fuzz.target import Target, name_of
@@ -61,11 +61,11 @@ def targets() -> Iterator[Target]:
         )
     yield Target(
         name="ike-sign-of-life",
-        run=lambda data: is_sign_of_life(data, spi_i=plain[0][:8]),
+        run=lambda data: is_probe_response(data, spi_i=plain[0][:8]),
         refuses=(),
         seeds=plain,
         input_bytes_max=MESSAGE_BYTES_MAX,
-        covers=(name_of(is_sign_of_life),),
+        covers=(name_of(is_probe_response),),
     )
     yield from _messages_of_clients()
     yield from _esp(captured.esp)
@@ -73,15 +73,15 @@ def targets() -> Iterator[Target]:
 
 def _messages_of_clients() -> Iterator[Target]:
     """Requests that their IKE daemon does not wait for, and answers to it."""
-    taker, keeper, restart = Taker(), Keeper(), Session(known=0)
+    standby, keeper, restart = Standby(), Keeper(), Session(known=0)
 
     def hear_at_taker(data: bytes) -> None:
-        taker.windows.has(taker.case, now_ns=0)
-        taker.hear(data, data)
+        standby.windows.has(standby.context, now_ns=0)
+        standby.hear(data, data)
         # From two places in turn: one at which the client is known already is not looked at.
-        known = taker.state.ike_sa.remote
+        known = standby.state.ike_sa.remote
         for source in (Endpoint(known.address, known.port + 1), known):
-            taker.windows.hear_from(taker.case, peek_header(data), data, source, now_ns=SPOKE_NS)
+            standby.windows.hear_from(standby.context, peek_header(data), data, source, now_ns=SPOKE_NS)
 
     def hear_at_keeper(data: bytes) -> None:
         keeper.hear_data(data)
@@ -89,15 +89,15 @@ def _messages_of_clients() -> Iterator[Target]:
         keeper.outbox.messages.clear()
 
     def hear_after_restart(data: bytes) -> None:
-        restart.case.ike_window = None
-        restart.sync.restoring(restart.case, restart.state.ike_sa)
+        restart.context.ike_window = None
+        restart.sync.restoring(restart.context, restart.state.ike_sa)
         restart.receive(data)
 
     for name, run, ike_sa, is_response, hears in (
         (
             "ike-ahead",
             hear_at_taker,
-            taker.state.ike_sa,
+            standby.state.ike_sa,
             False,
             (MessageIdSync.hear, MessageIdSync.hear_from),
         ),

@@ -41,7 +41,7 @@ def targets() -> Iterator[Target]:
     )
     gateway = Endpoint(IPv4Address("192.0.2.1"), 4500)
     local = Endpoint(IPv4Address("10.0.0.2"), 4500)
-    connection = Connection(name="work", local=local, gateway=gateway, knock=ABOUT)
+    connection = Connection(name="work", local=local, gateway=gateway, keepalive=ABOUT)
 
     def tell_helper(data: bytes) -> object:
         """One that has asked for a ticket, and has not heard anything yet."""

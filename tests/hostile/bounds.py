@@ -25,7 +25,7 @@ BOUNDS = {
     "PiggybackQueue.by_age": 2 * SwimSettings().queued_updates_max,
     "Prober.outstanding": OUTSTANDING_MAX,
     "Prober.probes": SwimSettings().probes_max,
-    "SeedCalls.calls": SwimSettings().seeds_max,
+    "SeedRequests.requests": SwimSettings().seeds_max,
     "Conversation.queue": sessions._QUEUE_MESSAGES_MAX,
     "Conversation.sessions": sessions._CONFIRMED_SESSIONS_MAX + 4 * sessions._UNCONFIRMED_SESSIONS_MAX,
     "Eligibility.to_recheck": PARTS_MAX,

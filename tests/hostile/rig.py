@@ -79,7 +79,7 @@ class Other:
         )
 
     @property
-    def holder(self) -> GatewayInstance:
+    def instance(self) -> GatewayInstance:
         return GatewayInstance(self.name, self.boot)
 
     def gossip(self, *messages: Message, updates: tuple[Update, ...] = ()) -> Gossip:

@@ -73,7 +73,7 @@ def test_host_suspended_for_hours_is_taken_back_at_once() -> None:
     host = cluster.hosts["g1"]
     host.pause()
     cluster.run_for(300 * SECOND_NS)
-    host.go_on()
+    host.resume()
     cluster.run_for(4 * SECOND_NS)
     assert views(cluster) == whole(cluster)
 

@@ -248,22 +248,22 @@ def test_records_beyond_the_room_of_their_owner_are_refused(
     rig: Rig, evil: Other, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(store, "OWNER_PARTS_MAX", 20_000)
-    sample = make_record(evil.holder, 1)
+    sample = make_record(evil.instance, 1)
     room = 20_000 // sample.parts
     for start in range(0, 2 * room, 64):
-        rig.say(evil, put(*(make_record(evil.holder, start + number) for number in range(64))))
+        rig.say(evil, put(*(make_record(evil.instance, start + number) for number in range(64))))
     kept = containers_of(rig.core)["RecordStore.records"]
     assert kept == room
     assert rig.reports["record-refused"] >= room
     assert_whole(rig)
     # Others still have room.
     honest = rig.others[HONEST[0]]
-    rig.say(honest, put(make_record(honest.holder, 10**6)))
+    rig.say(honest, put(make_record(honest.instance, 10**6)))
     assert containers_of(rig.core)["RecordStore.records"] == kept + 1
 
 
 def test_records_that_contradict_themselves_are_refused(rig: Rig, evil: Other) -> None:
-    sound = make_record(evil.holder, 1)
+    sound = make_record(evil.instance, 1)
     (child,) = sound.state.children
     state = sound.state
     replace = msgspec.structs.replace
@@ -400,7 +400,7 @@ def test_words_about_unknown_clients_change_nothing(rig: Rig, evil: Other) -> No
             replication.ReleaseRecords(versions=versions),
             takeover.AnswerClaims(answers=answers),
             takeover.EndClaims(versions=versions),
-            replication.RecallRecords(),
+            replication.RequestRecords(),
         ]
         * 10,
     )

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gossipsa.ikev2.errors import IkeFieldError
-from gossipsa.ikev2.liveness import KEY_EXCHANGE_BYTES, encode_liveness_probe, is_sign_of_life
+from gossipsa.ikev2.liveness import KEY_EXCHANGE_BYTES, encode_liveness_probe, is_probe_response
 from gossipsa.ikev2.message import Message, decode_message, encode_message
 from gossipsa.ikev2.notify import Notify
 from gossipsa.ikev2.registry import ExchangeType, NotifyType
@@ -54,11 +54,11 @@ def test_probe_offers_only_what_is_refused() -> None:
             "00010000" + "aa" * 96 + "00000014" + "bb" * 16
         )
     )
-    assert not is_sign_of_life(probe, spi_i=SPI)
+    assert not is_probe_response(probe, spi_i=SPI)
 
 
 def test_refusal_is_a_sign_of_life() -> None:
-    assert is_sign_of_life(encode_message(REFUSAL), spi_i=SPI)
+    assert is_probe_response(encode_message(REFUSAL), spi_i=SPI)
 
 
 def test_recorded_gateway_refuses_the_probe() -> None:
@@ -66,7 +66,7 @@ def test_recorded_gateway_refuses_the_probe() -> None:
     key_exchange, nonce = (payload.encode_body() for payload in decode_message(probe).payloads[1:])
     assert encode_liveness_probe(spi_i=probe[:8], key_exchange=key_exchange[4:], nonce=nonce) == probe
     assert decode_message(answer) == msgspec.structs.replace(REFUSAL, spi_i=probe[:8])
-    assert is_sign_of_life(answer, spi_i=probe[:8])
+    assert is_probe_response(answer, spi_i=probe[:8])
 
 
 @pytest.mark.parametrize("kind", [NotifyType.COOKIE, NotifyType.INVALID_KE_PAYLOAD, 9999])
@@ -74,7 +74,7 @@ def test_any_other_answer_is_a_sign_of_life_too(kind: int) -> None:
     answer = msgspec.structs.replace(
         REFUSAL, spi_r=b"spi of r", payloads=(Notify(type=kind, data=b"\0\x0e"),)
     )
-    assert is_sign_of_life(encode_message(answer), spi_i=SPI)
+    assert is_probe_response(encode_message(answer), spi_i=SPI)
 
 
 @pytest.mark.parametrize(
@@ -89,13 +89,13 @@ def test_any_other_answer_is_a_sign_of_life_too(kind: int) -> None:
 )
 def test_message_that_does_not_answer_the_probe_is_no_sign_of_life(change: dict[str, Any]) -> None:
     values = {name: getattr(REFUSAL, name) for name in Message.__struct_fields__}
-    assert not is_sign_of_life(encode_message(Message(**(values | change))), spi_i=SPI)
+    assert not is_probe_response(encode_message(Message(**(values | change))), spi_i=SPI)
 
 
 @given(st.binary(max_size=60))
 def test_garbage_is_no_sign_of_life(tail: bytes) -> None:
-    assert not is_sign_of_life(tail, spi_i=SPI)
-    assert not is_sign_of_life(encode_message(REFUSAL) + b"\0" + tail, spi_i=SPI)
+    assert not is_probe_response(tail, spi_i=SPI)
+    assert not is_probe_response(encode_message(REFUSAL) + b"\0" + tail, spi_i=SPI)
 
 
 @given(st.binary(min_size=8, max_size=8).filter(any), st.binary(min_size=16, max_size=256))

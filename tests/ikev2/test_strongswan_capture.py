@@ -9,7 +9,7 @@ import pytest
 
 from gossipsa.ikev2.errors import IkeAuthenticationError
 from gossipsa.ikev2.header import HEADER_BYTES
-from gossipsa.ikev2.liveness import is_sign_of_life
+from gossipsa.ikev2.liveness import is_probe_response
 from gossipsa.ikev2.message import (
     Message,
     decode_message,
@@ -136,4 +136,4 @@ def test_initial_responses_are_signs_of_life_for_their_own_spi_only() -> None:
     for data in captured_packets().ike:
         is_answer = data in PLAIN and peek_header(data).is_response
         for spi_i in sorted(initiators):
-            assert is_sign_of_life(data, spi_i=spi_i) == (is_answer and data[:8] == spi_i)
+            assert is_probe_response(data, spi_i=spi_i) == (is_answer and data[:8] == spi_i)

@@ -51,15 +51,15 @@ def cut_power_twice(lab: Laboratory) -> dict[str, Any]:
 
     # The second: the gateway that serves client c000 now dies too, with its own clients.
     lab.wait_replicated(copies=1, without=("a",))
-    taker = serving_after_first.get("c000", "b")
+    standby = serving_after_first.get("c000", "b")
     second_before = {
         name: status
         for name, status in lab.client_statuses().items()
-        if serving_after_first.get(name) == taker
+        if serving_after_first.get(name) == standby
     }
     time.sleep(_SETTLE_S)
-    second_ns = lab.power_cut(taker)
-    second_moved = lab.wait_until_moved(second_before, away_from=taker, timeout_s=_MOVE_TIMEOUT_S)
+    second_ns = lab.power_cut(standby)
+    second_moved = lab.wait_until_moved(second_before, away_from=standby, timeout_s=_MOVE_TIMEOUT_S)
     lab.wait_until_receiving(list(second_before), timeout_s=_MOVE_TIMEOUT_S)
     time.sleep(_SETTLE_S)
     end_ns = time.time_ns()
@@ -99,11 +99,11 @@ def cut_power_twice(lab: Laboratory) -> dict[str, Any]:
         "rekeyed_by_taker": len(rekeyed_by_taker),
         "rekeys_wanted": some,
         "second": {
-            "taker_that_died": taker,
+            "taker_that_died": standby,
             "all_moved": second_moved,
             "serving": serving_at_end,
             **summary(second_moves),
-            "detected_s": lab.detection_s(taker, second_ns),
+            "detected_s": lab.detection_s(standby, second_ns),
             "exchanges": dict(packets.exchanges_between(second_ns, end_ns)),
             "timeline": lab.timeline.rows(),
         },

@@ -19,7 +19,7 @@ from examples.observer.standby.redirect import probe, reject_probe
 from examples.observer.standby.roles import Roles
 from gossipsa.cli.demo.client import Client
 from gossipsa.core.mesh.mesh_message import MESSAGE_DECODER
-from gossipsa.ikev2.liveness import encode_liveness_probe, is_sign_of_life
+from gossipsa.ikev2.liveness import encode_liveness_probe, is_probe_response
 from gossipsa.wire.codec import encode
 from tests.observer import vectors
 from tests.observer.network import acquaintances
@@ -116,14 +116,14 @@ def test_observer_produces_the_takeover_of_the_vectors() -> None:
     assert not b.roles.owner.served
     b.roles.hear_datagram(MARKER + VECTORS["redirect_response"], AT_CLIENT, b.now_s)
     served = b.roles.owner.served[CLIENT]
-    assert served.record.ownership.obeyed.message_id == 4
+    assert served.record.ownership.last_confirmed.message_id == 4
     assert served.tunnels[0].encrypt(b"ping", 59) == VECTORS["esp_packet"]
 
 
 def test_both_implementations_have_the_same_liveness_probe() -> None:
     request = probe(b"\x01" * 8, bytes)
     assert request == encode_liveness_probe(spi_i=b"\x01" * 8, key_exchange=bytes(96), nonce=bytes(16))
-    assert is_sign_of_life(reject_probe(request), spi_i=b"\x01" * 8)
+    assert is_probe_response(reject_probe(request), spi_i=b"\x01" * 8)
 
 
 def test_answered_probes_veto_the_takeover() -> None:
@@ -211,8 +211,8 @@ def test_new_owner_grants_a_lane_that_it_does_not_use() -> None:
 @pytest.mark.parametrize(("point", "keeps", "asks_to_reclaim"), [(3, 1, 0), (5, 0, 0), (None, 0, 1)])
 def test_conflict_rule(point: int | None, keeps: int, asks_to_reclaim: int) -> None:
     b = Standby().take_over()
-    obeyed = point and [RECORD.ike_sa.spis, point]
-    b.receive("c", [Message.ANNOUNCE_OWNERSHIP, [[CLIENT, "c", [7, boot("c")], obeyed]]])
+    last_confirmed = point and [RECORD.ike_sa.spis, point]
+    b.receive("c", [Message.ANNOUNCE_OWNERSHIP, [[CLIENT, "c", [7, boot("c")], last_confirmed]]])
     assert len(b.roles.owner.served) == keeps
     if keeps:
         assert b.last(Message.ANNOUNCE_OWNERSHIP)[1][0][2] == [8, boot("b")]

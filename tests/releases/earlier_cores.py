@@ -27,7 +27,11 @@ from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
 from tests.releases.earlier_release import LATEST, made_once
 
-RENAMED: dict[str, str] = {}
+RENAMED: dict[str, str] = {
+    "ClientRecord.found_ike_sa": "adopted_ike_sa",
+    "Ownership.obeyed": "last_confirmed",
+    "PinholeKeepaliveReceived.knock": "keepalive",
+}
 """The release's name of a class or field, and today's: `"Old": "New"`, or `"Old.field": "new_field"`.
 
 A parameter of `Gateway` counts as its field. Empty the table after a release."""

@@ -87,7 +87,7 @@ def _write_lists(state, directory):
     state_files.write_identities(state, [encode(renewed)])
     state_files.write_trust_list(state, encode(read_trust_list(directory / "trust")))
     state_files.write_members(state, [Endpoint(_ADDRESS, 7946), Endpoint(ip_address("2001:db8::1"), 7946)])
-    state_files.write_called_owners(state, [GatewayInstance("rome 2", bytes(range(16)))])
+    state_files.write_redirected_owners(state, [GatewayInstance("rome 2", bytes(range(16)))])
     state_files.write_drained(state, draining=True)
     state_files.write_pins(state, [_ADDRESS])
     state_files.write_sites(state, [ip_network("10.1.0.0/16"), ip_address("2001:db8::7")])
@@ -131,8 +131,8 @@ def _write_features(state):
     home.is_guarded = True
     (state / STATE_FILE).write_bytes(encode_saved({"a": home}, served_in="a boot ID"))
 
-    obeyed = SentRequest(spis=_SPIS, message_id=7)
-    last = Ownership(client=bytes(16), owner="a", epoch=Epoch(3, b"b" * 16), obeyed=obeyed)
+    last_confirmed = SentRequest(spis=_SPIS, message_id=7)
+    last = Ownership(client=bytes(16), owner="a", epoch=Epoch(3, b"b" * 16), last_confirmed=last_confirmed)
     ends = [SessionEnd(bytes([it]) * 16, it, None if it is EndKind.ORDERED else last) for it in EndKind]
     EndFile(state, report=print)._write(ends, replaces=True)
 

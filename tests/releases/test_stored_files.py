@@ -94,7 +94,7 @@ def test_trust_list_members_redirected_owners_and_drain_open(stored):
     assert read_trust_list(state / "trust") == read_trust_list(stored / "trust")
     members = tuple(Endpoint(ip_address(each), 7946) for each in ("192.0.2.1", "2001:db8::1"))
     assert state_files.read_members(state) == members
-    assert state_files.read_called_owners(state) == (GatewayInstance("rome 2", bytes(range(16))),)
+    assert state_files.read_redirected_owners(state) == (GatewayInstance("rome 2", bytes(range(16))),)
     assert state_files.is_drained(state)
 
 
@@ -183,7 +183,7 @@ def test_undo_record_backups_and_shared_pools_open(stored):
 @since("0.6.0")
 def test_ended_sessions_and_moved_sites_open(stored):
     confirmed = SentRequest(spis=IkeSpis(b"i" * 8, b"r" * 8), message_id=7)
-    last = Ownership(client=bytes(16), owner="a", epoch=Epoch(3, b"b" * 16), obeyed=confirmed)
+    last = Ownership(client=bytes(16), owner="a", epoch=Epoch(3, b"b" * 16), last_confirmed=confirmed)
     assert EndFile(stored / "state", report=print).ends == [
         SessionEnd(bytes([kind]) * 16, kind, None if kind is EndKind.ORDERED else last) for kind in EndKind
     ]

@@ -8,7 +8,7 @@ from sim.world.cluster import Cluster
 from sim.world.mesh_authority import Enrolment
 
 
-def hand_over(cluster: Cluster, name: str) -> None:
+def install_trust_list(cluster: Cluster, name: str) -> None:
     """The operator hands the newest trust list to one gateway."""
     process = cluster.hosts[name].process
     assert process is not None

@@ -22,7 +22,7 @@ def run(schedule: str, seed: int) -> Cluster:
     client = cluster.clients["c1"]
     gateway = cluster.gateway_of(client)
     assert cluster.serves(gateway, client)
-    assert cluster.holders()["c1"][gateway.name].ike_spis == str(client.session.state.ike_sa.spis)
+    assert cluster.records()["c1"][gateway.name].ike_spis == str(client.session.state.ike_sa.spis)
     return cluster
 
 

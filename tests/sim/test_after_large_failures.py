@@ -107,9 +107,9 @@ def test_failback_waits_for_a_gateway_that_is_still_recalling_its_records(monkey
 
 
 def _once_a_second(take_questions):
-    def slowly(recall, *, now_ns):
-        for request in recall._requests.values():
+    def slowly(requester, *, now_ns):
+        for request in requester._requests.values():
             request.due_ns = request.due_ns or now_ns + SECOND_NS
-        return take_questions(recall, now_ns=now_ns)
+        return take_questions(requester, now_ns=now_ns)
 
     return slowly

@@ -164,7 +164,7 @@ def test_new_owner_that_issues_no_ticket_has_no_excuse(monkeypatch):
 
 
 def test_copy_that_a_reachable_replica_does_not_return_is_no_excuse(monkeypatch):
-    monkeypatch.setattr(RecoverySource, "_kept_for", lambda *_: ())
+    monkeypatch.setattr(RecoverySource, "_copies_for", lambda *_: ())
     text = "g2 c2; 0 service route; 589 sleep c2 +13356; 7888 divide g1,c2|g2,c1 +4131; 8182 leave g2 +5092"
     assert verdict(text, 1799300005) == ("SessionsSurvive", {"c2": Cause.UNKNOWN})
 

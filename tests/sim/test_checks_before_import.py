@@ -44,7 +44,7 @@ def answers(monkeypatch):
 
     def watched(router, event, now_ns):
         handle(router, event, now_ns)
-        if (ours := router._parts.cases.ours(event.client)) is not None:
+        if (ours := router._parts.contexts.ours(event.client)) is not None:
             assert ours.ike_sa.message_id_responder == peek_header(event.response).message_id + 1
             found.append(Answer(ours.record.owner, event.response))
 

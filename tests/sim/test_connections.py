@@ -60,7 +60,7 @@ def test_client_that_cannot_be_called_and_connects_to_the_taker_stays_served(
         cuts = faults.partition_one_way(["g2", "g3"], [CLIENT])
         faults.crash_host("g1")
         cluster.run_for(after_ms * MILLISECOND_NS)
-        faults.mend(cuts)
+        faults.repair(cuts)
         faults.reconnect(CLIENT, "g2")
 
     cluster = _run(after_ms, sites=sites, script=script)
@@ -97,10 +97,10 @@ def test_all_connections_of_a_site_are_taken_over_by_one_gateway(seed: int, gate
     cluster.run_for(5 * SECOND_NS)
     Faults(cluster).crash_host("g1")
     cluster.run_for(3 * SECOND_NS)
-    (taker,) = {cluster.gateway_of(client).name for client in cluster.clients.values()}
-    assert taker != "g1"
+    (standby,) = {cluster.gateway_of(client).name for client in cluster.clients.values()}
+    assert standby != "g1"
     cluster.run_for(12 * SECOND_NS)
-    assert {cluster.gateway_of(client).name for client in cluster.clients.values()} == {taker}
+    assert {cluster.gateway_of(client).name for client in cluster.clients.values()} == {standby}
     assert not [line for line in cluster.trace.lines() if "contested" in line or "yielded" in line]
 
 
@@ -180,11 +180,11 @@ def test_a_contest_ends_when_the_rival_no_longer_has_its_connection():
     cluster, _ = _site(1)
     parts = cluster.hosts["g1"].process.core._clients._parts
     (owned,) = parts.replicator.owned()
-    context = parts.cases.ours(owned.record.client)
+    context = parts.contexts.ours(owned.record.client)
     epoch = Epoch.above(owned.record.epoch.counter, cluster.hosts["g2"].process.boot)
     ended = replace(RecordVersion.of(owned.record), client=bytes(16), epoch=epoch)
     rival = Rival("g2", epoch, connection=ended)
-    parts.conflicts.meet(context, rival, now_ns=context.whereabouts.heard_ns)
+    parts.conflicts.meet(context, rival, now_ns=context.evidence.heard_ns)
     assert context.is_contested
     parts.conflicts._announce_under_rival_id(context, rival)
     with watched(["rival-without-client"]) as reached:

@@ -111,11 +111,11 @@ def test_the_older_keys_of_an_earlier_owner_are_not_installed():
 def test_a_client_whose_sas_are_removed_before_its_activation_is_installed_again(monkeypatch):
     commit = Installs.commit
 
-    def remove_once(installs, case, *, now_ns):
+    def remove_once(installs, context, *, now_ns):
         monkeypatch.undo()
-        state = case.installed.provisional
-        installs._outbox.do(RemoveClient(client=case.client, epoch=case.attempt.epoch, state=state))
-        commit(installs, case, now_ns=now_ns)
+        state = context.installed.provisional
+        installs._outbox.do(RemoveClient(client=context.client, epoch=context.attempt.epoch, state=state))
+        commit(installs, context, now_ns=now_ns)
 
     monkeypatch.setattr(Installs, "commit", remove_once)
     assert not play("g2 c1; 0 service lan; 500 crash g1 +15000").problem

@@ -74,7 +74,7 @@ def test_a_standby_without_its_uplink_takes_nothing(kind, down_s):
     mesh = Mesh(kind)
     cuts = mesh.isolate("g2", ROUTER)
     assert mesh.outage_in(down_s) < NO_OUTAGE_S
-    mesh.faults.mend(cuts)
+    mesh.faults.repair(cuts)
     assert mesh.outage_in(5) < NO_OUTAGE_S
     assert not mesh.cluster.statuses()["g2"].counts.get("takeover-begun")
     assert mesh.owner == "g1"
@@ -85,7 +85,7 @@ def test_a_holder_without_its_uplink_withdraws_and_does_not_disturb_on_its_retur
     cuts = mesh.isolate("g1", ROUTER)
     assert mesh.outage_in(4) < 2
     assert mesh.holders == ["g2"]
-    mesh.faults.mend(cuts)
+    mesh.faults.repair(cuts)
     assert mesh.outage_in(8) < NO_OUTAGE_S
     assert (mesh.holders, mesh.owner) == (["g2"], "g2")
 
@@ -99,9 +99,9 @@ def test_an_owner_that_drained_while_cut_off_does_not_reclaim_on_its_return(lost
     mesh.cluster.hosts["g1"].process.feed(DrainRequested(draining=True))
     assert mesh.outage_in(down_s) < 2
     owner = mesh.owner
-    mesh.faults.mend(cable)
+    mesh.faults.repair(cable)
     assert mesh.outage_in(1) < NO_OUTAGE_S
-    mesh.faults.mend(rest)
+    mesh.faults.repair(rest)
     assert mesh.outage_in(8) < NO_OUTAGE_S
     assert mesh.owner == owner
 
@@ -149,7 +149,7 @@ def test_the_client_and_the_pin_stay_when_the_switch_of_all_gateways_restarts():
     mesh.request("g1", AddressAction.PIN)
     cuts = mesh.isolate("g1", ROUTER) + mesh.isolate("g2", ROUTER)
     mesh.outage_in(15)
-    mesh.faults.mend(cuts)
+    mesh.faults.repair(cuts)
     assert mesh.outage_in(8) < 15 + 3
     assert (mesh.holders, mesh.owner) == (["g1"], "g1")
     assert mesh.cluster.statuses()["g1"].addresses[0].pinned
@@ -160,7 +160,7 @@ def test_a_gateway_that_returns_from_a_partition_takes_no_client(down_s):
     mesh = Mesh(Cluster, gateways=3)
     cuts = mesh.isolate("g3")
     mesh.outage_in(down_s)
-    mesh.faults.mend(cuts)
+    mesh.faults.repair(cuts)
     assert mesh.outage_in(10) < NO_OUTAGE_S
     assert mesh.owner == "g1"
 

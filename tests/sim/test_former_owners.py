@@ -37,7 +37,7 @@ def _run(seed: int, *, takers: int) -> Cluster:
     for _ in range(takers - 1):
         faults.crash_host(cluster.gateway_of(cluster.clients["c1"]).name)
         cluster.run_for(10 * SECOND_NS)
-    faults.mend(cuts)
+    faults.repair(cuts)
     faults.start_gossipsa("g1")
     cluster.run_for(12 * SECOND_NS)
     return cluster
@@ -50,7 +50,7 @@ def test_restarted_gateway_lets_go_of_an_idle_client_that_was_taken_from_it(seed
     (client,) = cluster.clients.values()
     owner, former = cluster.gateway_of(client), cluster.hosts["g1"]
     assert owner is not former
-    assert cluster.holders()["c1"][owner.name].role == "owner"
+    assert cluster.records()["c1"][owner.name].role == "owner"
     assert client.inner_address in owner.kernel.routes()
     assert former.ike_daemon is not None
     assert not list(former.ike_daemon)

@@ -35,10 +35,10 @@ def test_clock_never_goes_back_and_tells_when_a_deadline_comes(
             case "stand":
                 host_clock.stand()
             case "go_on":
-                host_clock.go_on()
+                host_clock.resume()
         assert host_clock.now_ns >= shown_ns
         shown_ns = host_clock.now_ns
-    host_clock.go_on()
+    host_clock.resume()
     deadline_ns = host_clock.now_ns + ahead_ns
     clock.run_until(host_clock.at_ns(deadline_ns))
     assert deadline_ns <= host_clock.now_ns <= deadline_ns + 2
@@ -49,7 +49,7 @@ def test_clock_that_stands_shows_nothing_of_what_passed() -> None:
     host_clock = HostClock(clock, uptime_ns=0)
     host_clock.stand()
     clock.run_until(clock.now_ns + 7 * SECOND_NS)
-    host_clock.go_on()
+    host_clock.resume()
     assert host_clock.now_ns == 0
 
 

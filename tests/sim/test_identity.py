@@ -15,7 +15,7 @@ from sim.engine.virtual_clock import SECOND_NS
 from sim.faults.injector import Faults
 from sim.world.cluster import MESH_PORT, Cluster, ClusterSettings
 from sim.world.mesh_authority import START_S, MeshAuthority
-from tests.sim.operators import hand_over, restart
+from tests.sim.operators import install_trust_list, restart
 
 SUCCESSOR = SigningKey.from_seed(b"successor" + bytes(23))
 _CLIENTLESS = ClusterSettings(gateways=5, clients=0)
@@ -50,7 +50,7 @@ def test_revocation_spreads_from_one_gateway_and_expels_for_good() -> None:
     cluster = started()
     authority = cluster.authority
     authority.trust = revoke(authority.trust, authority.key, names=("g5",), now_s=START_S)
-    hand_over(cluster, "g2")
+    install_trust_list(cluster, "g2")
     cluster.run_for(SECOND_NS)
 
     others = ["g1", "g2", "g3", "g4"]
@@ -70,7 +70,7 @@ def test_revoked_gateway_comes_back_with_an_identity_issued_later() -> None:
     cluster = started()
     authority = cluster.authority
     authority.trust = revoke(authority.trust, authority.key, names=("g5",), now_s=START_S)
-    hand_over(cluster, "g1")
+    install_trust_list(cluster, "g1")
     cluster.run_for(2 * SECOND_NS)
     restart(cluster, "g5", authority.enrol("g5", issued_s=START_S + 1))
     cluster.run_for(5 * SECOND_NS)
@@ -82,7 +82,7 @@ def test_gateway_that_was_off_hears_of_revocations_when_it_is_back() -> None:
     cluster.hosts["g4"].power_off()
     authority = cluster.authority
     authority.trust = revoke(authority.trust, authority.key, names=("g5",), now_s=START_S)
-    hand_over(cluster, "g1")
+    install_trust_list(cluster, "g1")
     cluster.run_for(3 * SECOND_NS)
     cluster.hosts["g4"].power_on()
     cluster.run_for(5 * SECOND_NS)
@@ -99,7 +99,7 @@ def test_list_that_changed_while_a_gateway_was_off_comes_before_it_believes_anyb
     authority = cluster.authority
     revoked = ("g5", *(f"gone{number}" for number in range(100)))
     authority.trust = revoke(authority.trust, authority.key, names=revoked, now_s=START_S)
-    hand_over(cluster, "g1")
+    install_trust_list(cluster, "g1")
     cluster.run_for(3 * SECOND_NS)
     notes = len(cluster.trace.notes)
     cluster.hosts["g4"].power_on()
@@ -127,7 +127,7 @@ def test_trust_list_is_kept_over_a_restart() -> None:
     cluster = started()
     authority = cluster.authority
     authority.trust = revoke(authority.trust, authority.key, names=("g5",), now_s=START_S)
-    hand_over(cluster, "g1")
+    install_trust_list(cluster, "g1")
     cluster.run_for(SECOND_NS)
     for host in cluster.hosts.values():
         host.power_off()
@@ -140,7 +140,7 @@ def test_authority_is_rotated_without_anybody_leaving() -> None:
     authority = cluster.authority
     old = authority.key
     authority.trust = add_successor(authority.trust, old, SUCCESSOR.public)
-    hand_over(cluster, "g1")
+    install_trust_list(cluster, "g1")
     cluster.run_for(2 * SECOND_NS)
     assert set(versions(cluster).values()) == {2}
     authority.key = SUCCESSOR
@@ -151,7 +151,7 @@ def test_authority_is_rotated_without_anybody_leaving() -> None:
         cluster.run_for(3 * SECOND_NS)
         assert all(live_members(cluster, other) == 4 for other in cluster.hosts)
     authority.trust = retire(authority.trust, SUCCESSOR, old.public)
-    hand_over(cluster, "g3")
+    install_trust_list(cluster, "g3")
     cluster.run_for(3 * SECOND_NS)
     assert set(versions(cluster).values()) == {3}
     assert all(live_members(cluster, other) == 4 for other in cluster.hosts)
@@ -245,7 +245,7 @@ def test_revoked_gateway_does_not_take_clients_when_it_is_firewalled_off() -> No
     authority = cluster.authority
     authority.trust = revoke(authority.trust, authority.key, names=("g3",), now_s=START_S)
     for name in cluster.hosts:
-        hand_over(cluster, name)
+        install_trust_list(cluster, name)
     # Without answers to its liveness probes, nothing else keeps g3 from a takeover.
     Faults(cluster).partition_one_way(["g3"], ["g1", "g2"])
     cluster.run_for(20 * SECOND_NS)

@@ -31,7 +31,7 @@ def test_packets_of_an_idle_client_are_known_to_its_taker(seed: int) -> None:
     for serial in range(100):
         client.send_data(serial)
     cluster.run_for(SECOND_NS)
-    cluster.network.mend(cut)
+    cluster.network.repair(cut)
     cluster.run_for(3 * SECOND_NS)
     faults.crash_host("g1")
     cluster.run_for(2 * SECOND_NS)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.core.failover.recovery import recovery_source as returns
+from gossipsa.core.failover.recovery import recovery_source as failbacks
 from gossipsa.core.replication.recovery_requester import ASKED_MAX
 from sim.engine.virtual_clock import SECOND_NS
 from sim.faults.injector import Faults
@@ -18,7 +18,7 @@ CLIENTS_EACH = 4
 def test_restarted_gateway_gets_its_records_without_asking(
     at_once: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(returns, "_RETURNED_AT_ONCE", at_once)
+    monkeypatch.setattr(failbacks, "_RETURNED_AT_ONCE", at_once)
     cluster = Cluster(ClusterSettings(gateways=GATEWAYS, clients=CLIENTS_EACH * GATEWAYS), seed=1)
     faults = Faults(cluster)
     cluster.start()
@@ -32,6 +32,6 @@ def test_restarted_gateway_gets_its_records_without_asking(
     assert happened["client-adopted"] == CLIENTS_EACH
     assert happened["client-moved"] == 0
     for number in range(CLIENTS_EACH):
-        holders = cluster.holders()[f"c{7 + number * GATEWAYS}"]
-        assert [name for name, entry in holders.items() if entry.role == "owner"] == ["g7"]
-        assert len(holders) == 3
+        records = cluster.records()[f"c{7 + number * GATEWAYS}"]
+        assert [name for name, entry in records.items() if entry.role == "owner"] == ["g7"]
+        assert len(records) == 3

@@ -27,7 +27,7 @@ def _start(takeover: TakeoverSettings, *, make_driver: type[Driver] = Driver) ->
 
 
 def _roles(cluster: Cluster, client: str) -> list[str]:
-    return sorted(entry.role for entry in cluster.holders()[client].values())
+    return sorted(entry.role for entry in cluster.records()[client].values())
 
 
 def test_copies_of_a_gateway_that_stays_away_are_dropped_after_the_hold_time() -> None:
@@ -60,7 +60,7 @@ def test_gateway_that_was_suspected_before_it_left_is_probed_slowly_and_keeps_it
     cluster, faults = _start(TakeoverSettings(), make_driver=Noting)
     cuts = faults.partition(["g1"], ["g2", "g3", "g4"])
     cluster.run_for(300 * MILLISECOND_NS)
-    faults.mend(cuts)
+    faults.repair(cuts)
     faults.leave("g1", 60 * SECOND_NS)
     cluster.run_for(SECOND_NS)
     assert asked
@@ -76,8 +76,8 @@ def test_taker_that_leaves_is_followed_by_the_next_one_at_once() -> None:
     cuts = faults.partition(["c1"], list(cluster.hosts))
     faults.crash_host("g1")
     cluster.run_for(2 * SECOND_NS)
-    (taker,) = [name for name, entry in cluster.holders()["c1"].items() if entry.role == "redirecting"]
-    faults.leave(taker, 60 * SECOND_NS)
-    faults.mend(cuts)
+    (standby,) = [name for name, entry in cluster.records()["c1"].items() if entry.role == "redirecting"]
+    faults.leave(standby, 60 * SECOND_NS)
+    faults.repair(cuts)
     cluster.run_for(2 * SECOND_NS)
     assert "owner" in _roles(cluster, "c1")

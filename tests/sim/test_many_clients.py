@@ -54,7 +54,7 @@ def test_clients_of_an_address_that_is_passed_on_are_let_go_and_claimed_some_at_
         def handle(self, event, *, now_ns):
             before = self._counts["client-released"]
             effects = super().handle(event, now_ns=now_ns)
-            counts = self._clients._parts.cases.counts
+            counts = self._clients._parts.contexts.counts
             most["released"] = max(most["released"], self._counts["client-released"] - before)
             most["claimed"] = max(most["claimed"], counts[State.CLAIMING] + counts[State.QUEUED])
             return effects

@@ -46,9 +46,9 @@ def _fate(ahead: int, *, setup: str = "", killed_at: str | None = None, loses_re
     host.client_changed(known)
     client.expect(_KNOWN + ahead, is_repeated=False)
 
-    def review(repair: UsedMessageIds, case, *, now_ns: int, real=UsedMessageIds.review) -> bool:
-        watched.append(case.window)
-        return real(repair, case, now_ns=now_ns)
+    def review(repair: UsedMessageIds, context, *, now_ns: int, real=UsedMessageIds.review) -> bool:
+        watched.append(context.window)
+        return real(repair, context, now_ns=now_ns)
 
     with patched(UsedMessageIds, "review", review):
         run.advance(2 * SECOND_NS)

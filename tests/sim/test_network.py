@@ -83,7 +83,7 @@ def test_cut_holds_one_way_until_it_is_mended(wire: Wire) -> None:
     assert wire.wait() == []
     wire.send(1, source="b", destination="a")
     assert len(wire.wait()) == 1
-    wire.network.mend(cut)
+    wire.network.repair(cut)
     wire.send(1)
     assert len(wire.wait()) == 2
 
@@ -125,7 +125,7 @@ def test_datagrams_and_streams_are_cut_each_for_itself(wire: Wire) -> None:
     wire.send(1)
     wire.network.send_frame("a", "b", b"frame", wire.arrived.append)
     assert wire.wait() == [b"frame"]
-    wire.network.mend(cut)
+    wire.network.repair(cut)
     wire.arrived.clear()
     wire.network.cut(["a"], ["b"], STREAM_TRAFFIC)
     wire.send(1)
@@ -139,7 +139,7 @@ def test_cut_changes_nobody_elses_luck() -> None:
     for wire in (with_cut, without):
         wire.send(20)
         wire.wait()
-    with_cut.network.mend(cut)
+    with_cut.network.repair(cut)
     for wire in (with_cut, without):
         wire.arrived.clear()
         wire.send(20)

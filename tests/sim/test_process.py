@@ -80,7 +80,7 @@ def test_paused_process_drops_datagrams_beyond_its_bound_and_nothing_else() -> N
         process.feed(_datagram(number))
     process.feed(TimerDue())
     assert (process.dropped, process.backlog) == (3, BACKLOG_MAX + 1)
-    process.go_on()
+    process.resume()
     assert len(core.handled) == BACKLOG_MAX + 1
     assert process.backlog == 0
 

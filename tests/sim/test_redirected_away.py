@@ -30,7 +30,7 @@ def test_client_is_called_back_though_gossipsa_of_its_owner_began_anew_meanwhile
     called = [name for name in ("c1", "c2") if cluster.gateway_of(cluster.clients[name]).name == "g3"]
     assert called
     faults.crash_host("g3")
-    faults.mend(cuts)
+    faults.repair(cuts)
     cluster.run_for(60 * MILLISECOND_NS)
     faults.restart_host("g3")
     cluster.run_for(1_300 * MILLISECOND_NS)

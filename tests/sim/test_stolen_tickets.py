@@ -90,9 +90,9 @@ def mesh() -> Mesh:
 
 
 def test_replayed_ticket_moves_nobody(mesh: Mesh) -> None:
-    taker, about, resume = mesh.resumed()
+    standby, about, resume = mesh.resumed()
     for source in (mesh.client.endpoint, THIEF):
-        for host in (taker, mesh.other):
+        for host in (standby, mesh.other):
             mesh.cluster.say(host, encode_clear(about, resume), source)
     assert mesh.stays_for(3)
     assert THIEF.address not in mesh.cluster.answers

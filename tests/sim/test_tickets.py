@@ -48,7 +48,7 @@ def goes_on(cluster: TicketCluster, name: str) -> bool:
 def test_client_of_a_dead_gateway_goes_on_elsewhere(seed: int) -> None:
     cluster = started(SETTINGS, seed=seed)
     orphan = connected_to(cluster, "g1")
-    assert set(cluster.holders()[orphan]) == {"g1"}
+    assert set(cluster.records()[orphan]) == {"g1"}
     cluster.hosts["g1"].power_off()
     cluster.run_for(2 * SECOND_NS)
     assert goes_on(cluster, orphan)
@@ -57,9 +57,9 @@ def test_client_of_a_dead_gateway_goes_on_elsewhere(seed: int) -> None:
 def test_client_goes_on_though_all_copies_died_with_its_gateway() -> None:
     cluster = started(dataclasses.replace(SETTINGS, gateways=5, replication=ReplicationSettings(replicas=1)))
     orphan = connected_to(cluster, "g1")
-    holders = {name for name, entry in cluster.holders()[orphan].items() if entry.role == "replica"}
-    assert len(holders) == 1
-    for name in ("g1", *holders):
+    records = {name for name, entry in cluster.records()[orphan].items() if entry.role == "replica"}
+    assert len(records) == 1
+    for name in ("g1", *records):
         cluster.hosts[name].power_off()
     cluster.run_for(10 * SECOND_NS)
     assert goes_on(cluster, orphan)
@@ -73,7 +73,7 @@ def test_client_that_slept_through_it_all_goes_on_when_it_wakes() -> None:
     cluster.run_for(SECOND_NS)
     cluster.hosts["g1"].power_off()
     cluster.run_for(100 * SECOND_NS)
-    faults.mend(cuts)
+    faults.repair(cuts)
     cluster.run_for(22 * SECOND_NS)
     assert goes_on(cluster, orphan)
 
@@ -162,7 +162,7 @@ def test_gateway_without_copies_can_be_emptied() -> None:
     assert cluster.gateway_of(cluster.clients[client]).name != "g1"
     faults.undrain("g1")
     cluster.run_for(10 * SECOND_NS)
-    assert [entry.role for entry in cluster.holders()[client].values()] == ["owner"]
+    assert [entry.role for entry in cluster.records()[client].values()] == ["owner"]
 
 
 @pytest.mark.parametrize("seed", range(2, 4))

@@ -12,7 +12,7 @@ from sim.faults.injector import Faults
 from sim.tickets.cluster import TicketCluster
 from sim.world.cluster import ClusterSettings
 from sim.world.mesh_authority import START_S
-from tests.sim.operators import hand_over, restart
+from tests.sim.operators import install_trust_list, restart
 
 _RENEWED_WITHIN_NS = 3 * SECOND_NS
 """Helpers are told to fetch a new ticket."""
@@ -61,7 +61,7 @@ def test_revoked_gateway_takes_nobody_by_a_ticket(cluster: TicketCluster) -> Non
     authority.trust = revoke(authority.trust, authority.key, names=("g2",), now_s=START_S)
     # The client has a ticket that it could open.
     for name in ("g2", "g3"):
-        hand_over(cluster, name)
+        install_trust_list(cluster, name)
     cluster.run_for(SECOND_NS)
     cluster.hosts["g1"].power_off()
     cluster.run_for(4 * SECOND_NS)
@@ -72,7 +72,7 @@ def take_back(cluster: TicketCluster, name: str, *, told: str) -> None:
     """One gateway gets the list by which another one is revoked."""
     authority = cluster.authority
     authority.trust = revoke(authority.trust, authority.key, names=(name,), now_s=START_S)
-    hand_over(cluster, told)
+    install_trust_list(cluster, told)
 
 
 def keep_in_the_dark(cluster: TicketCluster, name: str) -> None:
@@ -88,7 +88,7 @@ def test_revoked_gateway_that_does_not_hear_of_it_takes_nobody(
     keep_in_the_dark(cluster, "g2")
     if has_ticket:
         cluster.run_for(8 * SECOND_NS)
-        assert "g2" in cluster.holders()[orphan]
+        assert "g2" in cluster.records()[orphan]
     take_back(cluster, "g2", told="g3")
     cluster.run_for(_RENEWED_WITHIN_NS)
     # The client hears the revoked one alone at first.
@@ -96,7 +96,7 @@ def test_revoked_gateway_that_does_not_hear_of_it_takes_nobody(
     cluster.hosts["g1"].power_off()
     cluster.run_for(6 * SECOND_NS)
     assert cluster.gateway_of(cluster.clients[orphan]).name == "g1"
-    Faults(cluster).mend(cuts)
+    Faults(cluster).repair(cuts)
     cluster.run_for(22 * SECOND_NS)
     assert where_it_goes_on(cluster, orphan) == "g3"
 
@@ -122,7 +122,7 @@ def test_client_that_slept_through_a_revocation_gets_a_new_ike_sa_when_it_wakes(
     daemon = cluster.hosts["g1"].ike_daemon
     assert daemon is not None
     assert all(known.session.rekeying_since_ns is None for known in daemon)
-    faults.mend(cuts)
+    faults.repair(cuts)
     cluster.run_for(45 * SECOND_NS)
     assert session.state.ike_sa.spis != before
     assert where_it_goes_on(cluster, name) == "g1"
@@ -140,9 +140,9 @@ def test_nobody_takes_the_clients_of_a_revoked_gateway_by_their_tickets(cluster:
     """Whoever revoked it may not trust what it wrote."""
     orphan, authority = client_of_g1(cluster), cluster.authority
     authority.trust = revoke(authority.trust, authority.key, names=("g1",), now_s=START_S)
-    hand_over(cluster, "g2")
+    install_trust_list(cluster, "g2")
     cluster.run_for(SECOND_NS)
     cluster.hosts["g1"].power_off()
     cluster.run_for(20 * SECOND_NS)
     assert cluster.gateway_of(cluster.clients[orphan]).name == "g1"
-    assert set(cluster.holders()[orphan]) == set()
+    assert set(cluster.records()[orphan]) == set()

@@ -26,7 +26,7 @@ def test_client_that_obeyed_both_takers_unheard_is_served_once_it_is_heard() -> 
     """It took three requests of one taker; the next one begins again at the message ID of the record."""
     cluster, client, owner = _run("g3 c1; 400 oneway c1 g2,g3 ike +17500; 500 crash g1 +30000")
     assert cluster.serves(owner, client)
-    assert cluster.holders()[client.name][owner.name].role == "owner"
+    assert cluster.records()[client.name][owner.name].role == "owner"
 
 
 @pytest.mark.installs_singly
@@ -55,4 +55,4 @@ def test_client_that_obeyed_unheard_and_roamed_is_served_where_it_is() -> None:
     cluster, client, owner = _run("g2 c1; 400 oneway c1 g2 ike +17500; 500 crash g1 +30000; 16500 roam c1")
     assert owner.name == "g2"
     assert cluster.serves(owner, client)
-    assert cluster.holders()[client.name]["g2"].remote == str(client.endpoint)
+    assert cluster.records()[client.name]["g2"].remote == str(client.endpoint)

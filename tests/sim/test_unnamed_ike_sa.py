@@ -11,7 +11,7 @@ from sim.campaigns.standard import run_schedule
 from sim.faults.schedule import parse_schedule
 
 RUNS = {
-    "found-client-claimed": (
+    "adopted-client-claimed": (
         1,
         "g3 c1; 0 timers short; 0 share off; 0 defer off; 0 rekey c1 ike; 2000 divide g2,c1|g1,g3 +9000; "
         "5000 kill g2 +500; 9000 leave g1 +6000",

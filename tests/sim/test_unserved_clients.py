@@ -259,10 +259,10 @@ def test_nothing_returns_to_a_drained_gateway_by_itself():
 def test_a_new_clients_route_beats_those_of_earlier_holders():
     watch = Watch(f"{SITES}; 0 drain g1 +2000; 5000 drain g2 +2000; 10000 drain g1 +2000; {LONG}")
     earlier = max(watch.at(9).cluster.hosts["g1"].kernel.route_generations().values())
-    holder = watch.at(15).cluster.hosts["g2"]
-    client = watch.cluster.connect("c3", 3, holder)
+    instance = watch.at(15).cluster.hosts["g2"]
+    client = watch.cluster.connect("c3", 3, instance)
     watch.at(16)
-    assert holder.kernel.route_generations()[client.behind] > earlier
+    assert instance.kernel.route_generations()[client.behind] > earlier
 
 
 def test_dummy_packets_are_no_evidence():

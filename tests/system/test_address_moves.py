@@ -114,7 +114,7 @@ def test_nobody_is_left_behind_by_a_server_with_a_thousand_sas(run_scenario: Run
 def test_a_mobile_node_registers_anew_at_the_same_address(run_scenario: RunScenario) -> None:
     """Its home agent lost power. The other one knew of no binding."""
     findings = run_scenario("address_mobile", timeout_s=_TIMEOUT_S)
-    (taker,) = findings["holders"]
-    assert findings["bindings"][taker] == [[findings["home"], findings["agent"], findings["care_of"]]]
+    (standby,) = findings["holders"]
+    assert findings["bindings"][standby] == [[findings["home"], findings["agent"], findings["care_of"]]]
     assert findings["silence_s"] < _SILENCE_S
     assert findings["acknowledged_after"] > 0

@@ -32,9 +32,9 @@ def test_nobody_connects_anew(findings: Findings) -> None:
 
 
 def test_one_other_gateway_has_the_address(findings: Findings) -> None:
-    (taker,) = findings["holders"]
-    assert taker != "a"
-    assert findings["reported"][taker]["client-moved"] == len(_KINDS)
+    (standby,) = findings["holders"]
+    assert standby != "a"
+    assert findings["reported"][standby]["client-moved"] == len(_KINDS)
 
 
 class TestByCommand:

@@ -35,8 +35,8 @@ class TestTwins:
     def test_one_gateway_takes_both_and_keeps_them(self, findings: Findings) -> None:
         serving = findings["twins"]["serving"]
         assert serving.keys() == {"twin1", "twin2"}
-        (taker,) = set(serving.values())
-        assert taker != "a"
+        (standby,) = set(serving.values())
+        assert standby != "a"
         assert not [event for event in findings["events"] if "contested" in event]
 
     def test_traffic_goes_on(self, findings: Findings) -> None:

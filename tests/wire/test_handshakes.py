@@ -92,7 +92,7 @@ def test_a_counter_cannot_stand_for_one_of_the_other_channel(said: Channel) -> N
 def test_they_find_each_other_again_whatever_got_lost_and_whoever_was_restarted(seed: int) -> None:
     random = Random(seed)
     pair = {name: make_sessions(name) for name in (A, B)}
-    under_way: list[Outgoing] = []
+    in_flight: list[Outgoing] = []
     boots, now_ns = 0, 0
     for _ in range(60):
         now_ns += random.randrange(SECOND)
@@ -101,14 +101,14 @@ def test_they_find_each_other_again_whatever_got_lost_and_whoever_was_restarted(
             name = random.choice((A, B))
             pair[name] = make_sessions(name, boot=boots)
         name, other = random.choice(((A, B), (B, A)))
-        under_way += pair[name].seal(other, b"x", channel=random.choice(list(Channel)), now_ns=now_ns)
-        random.shuffle(under_way)
-        for _ in range(random.randrange(len(under_way) + 1)):
-            message = under_way[0] if random.random() < 0.1 else under_way.pop(0)
+        in_flight += pair[name].seal(other, b"x", channel=random.choice(list(Channel)), now_ns=now_ns)
+        random.shuffle(in_flight)
+        for _ in range(random.randrange(len(in_flight) + 1)):
+            message = in_flight[0] if random.random() < 0.1 else in_flight.pop(0)
             if random.random() < 0.3:
                 continue
             with contextlib.suppress(SealError):
-                under_way += pair[message.to].open(message.data, now_ns=now_ns)[1]
+                in_flight += pair[message.to].open(message.data, now_ns=now_ns)[1]
 
     for step in range(50):
         now_ns += SECOND // 10

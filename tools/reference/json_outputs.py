@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from gossipsa.agent.report import ClientReport
-from gossipsa.cli.authority.trust import Handover
+from gossipsa.cli.authority.trust import TrustListEffect
 from gossipsa.cli.inspect.checking import Checked
 from gossipsa.cli.inspect.found_client import FoundClient
 from gossipsa.cli.inspect.status import StatusReport
@@ -218,7 +218,7 @@ OUTPUTS = {
     ),
     "undrain": Output("Prints one object on one line.", Progress),
     "check": Output(_OBJECT, Checked),
-    "trust": Output(_OBJECT, Handover),
+    "trust": Output(_OBJECT, TrustListEffect),
     "renew": Output(_OBJECT, Renewal),
     "authority show": Output(_OBJECT, AuthorityState),
     "client status": Output(_OBJECT, ClientReport, without=("written_s",)),

@@ -140,7 +140,7 @@ class Record(NamedTuple):
     former_owners: list[Name] = []
     last_redirect: SentRequest | None = None
     first_untaken: SentRequest | None = None
-    found_ike_sa: IkeSpis | None = None
+    adopted_ike_sa: IkeSpis | None = None
     route_offset: Any = 0
     attachments: Any = ()
 
@@ -156,10 +156,10 @@ class Record(NamedTuple):
     def ownership(self) -> Ownership:
         """The owner and epoch, and the point at which the client last confirmed that owner."""
         spis, last = self.ike_sa.spis, self.last_redirect
-        obeyed = None if self.found_ike_sa == spis else SentRequest(spis, 0)
+        last_confirmed = None if self.adopted_ike_sa == spis else SentRequest(spis, 0)
         if last is not None and last.spis == spis:
-            obeyed = SentRequest(spis, last.message_id + 1)
-        return Ownership(self.client, self.owner, self.epoch, obeyed)
+            last_confirmed = SentRequest(spis, last.message_id + 1)
+        return Ownership(self.client, self.owner, self.epoch, last_confirmed)
 
     @property
     def is_well_formed(self) -> bool:
@@ -233,11 +233,11 @@ class Ownership(NamedTuple):
     client: Id
     owner: Name
     epoch: Epoch
-    obeyed: SentRequest | None = None
+    last_confirmed: SentRequest | None = None
 
     def is_confirmed_after(self, other: Ownership) -> bool:
         """True if the message IDs prove that the client confirmed this owner after the other one."""
-        ours, theirs = self.obeyed, other.obeyed
+        ours, theirs = self.last_confirmed, other.last_confirmed
         return ours is not None and theirs is not None and ours.spis == theirs.spis and ours > theirs
 
 

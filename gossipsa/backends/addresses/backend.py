@@ -35,7 +35,7 @@ class AddressBackend(Protocol):
         """Return the candidates that the host already has. Raises GossipsaError."""
 
 
-def open_means(
+def open_backend(
     settings: AddressBackendSettings,
     host: HostAddresses,
     *,

@@ -62,7 +62,8 @@ class Buffers(Protocol[B]):
     """Installs the SAs and policies that the IKE daemon would install, apart from reqid and lifetimes."""
 
     worthwhile_from: int
-    """Fewer arriving clients than this go to the IKE daemon at once. Unarmed ones then need no hand-over."""
+    """Fewer arriving clients than this go to the IKE daemon at once. Unarmed ones then need no later
+    import."""
 
     def covers(self, state: ClientState, settings: tuple[ChildSettings | None, ...]) -> bool:
         """Tell whether it is known what the IKE daemon would install for a client."""

@@ -26,7 +26,7 @@ _AT_ONCE = 16
 """How many clients' keys to derive before yielding to other tasks: about 2 ms of work."""
 
 
-class DirectInstall(IkeDaemon):
+class MemoryIkeDaemon(IkeDaemon):
     """Stands in for an IKE daemon, using only a kernel.
 
     Attributes:

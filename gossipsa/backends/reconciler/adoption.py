@@ -18,11 +18,11 @@ from gossipsa.backends.reconciler.client_parts import (
     sa_ids,
     sa_pairs,
 )
-from gossipsa.backends.reconciler.entry import Active, HandOver, KernelOnly, Unknown
+from gossipsa.backends.reconciler.entry import Active, ImportProgress, KernelOnly, Unknown
 from gossipsa.backends.reconciler.host import Host
 from gossipsa.backends.reconciler.leftovers import Leftovers
-from gossipsa.backends.reconciler.orders import Found
-from gossipsa.backends.reconciler.packet_limits import is_fenced
+from gossipsa.backends.reconciler.orders import Adopted
+from gossipsa.backends.reconciler.packet_limits import has_safe_limit
 from gossipsa.backends.reconciler.traffic import Traffic
 from gossipsa.core.model.effects import AdoptClients, Report
 from gossipsa.core.model.inputs import ClientsAdopted
@@ -64,7 +64,9 @@ async def survey(host: Host) -> bool:
             return not (sas or policies or host.blocks.inherited or host.routes.inherited)
 
 
-async def adopt(host: Host, effect: AdoptClients, submit: Callable[[Found], object]) -> list[ClientsAdopted]:
+async def adopt(
+    host: Host, effect: AdoptClients, submit: Callable[[Adopted], object]
+) -> list[ClientsAdopted]:
     """Find out which of these clients the IKE daemon or the kernel still serves, and give them entries."""
     states = dict(effect.clients)
     try:
@@ -88,12 +90,12 @@ async def adopt(host: Host, effect: AdoptClients, submit: Callable[[Found], obje
         )
         return [ClientsAdopted(clients=(), absent=tuple(states), counters=())]
 
-    # An interrupted import has left decoys, or an older release's real keys. Its IKE_SA need not be passive:
+    # An interrupted import has left decoys, or an older version's real keys. Its IKE_SA need not be passive:
     # charon may have activated it together with its segment.
     for client in doubtful:
         if _counts_from_zero(states[client], latest):
             held.remove(client)
-            submit(Found(client=client, state=states[client], phase=Unknown()))
+            submit(Adopted(client=client, state=states[client], phase=Unknown()))
     # A blocked client may never have answered. A record from a ticket lacks the keys for an import.
     unfit = blocked.union(effect.without_keys)
     answers = []
@@ -103,9 +105,9 @@ async def adopt(host: Host, effect: AdoptClients, submit: Callable[[Found], obje
         for client, state in part:
             if client in held or (client not in unfit and _claim_leftovers(host, state, sas)):
                 kept[client] = state
-                phase = Active() if client in held else KernelOnly(HandOver())
+                phase = Active() if client in held else KernelOnly(ImportProgress())
                 unusable = tuple(pair[0].spi for pair in sa_pairs(state) if not decoys.isdisjoint(pair))
-                submit(Found(client=client, state=state, phase=phase, unusable=unusable))
+                submit(Adopted(client=client, state=state, phase=phase, unusable=unusable))
         absent = tuple(client for client, _ in part if client not in kept)
         counters = tuple(each for state in kept.values() for each in counters_in(sas, state))
         kernel_only = tuple(client for client in kept if client not in held)
@@ -200,7 +202,7 @@ def _claim_leftovers(host: Host, state: ClientState, sas: Sas) -> bool:
 def _has_limits(state: ClientState, sas: Sas) -> bool:
     """False for the SAs of an import that the IKE daemon carried out after gossipsa had given up."""
     children = children_in(sas, state)
-    return bool(children) and all(is_fenced(sas[outbound_id(state, child)]) for child in children)
+    return bool(children) and all(has_safe_limit(sas[outbound_id(state, child)]) for child in children)
 
 
 def _counts_from_zero(state: ClientState, sas: Sas) -> bool:

@@ -14,7 +14,7 @@ from gossipsa.backends.kernel.buffers import Blueprint, Buffer
 from gossipsa.backends.kernel.prefix import Prefix
 from gossipsa.backends.kernel.scope import PLAIN
 from gossipsa.backends.reconciler.client_parts import client_networks, client_routes, sa_ids
-from gossipsa.backends.reconciler.entry import Entry, HandOver, KernelOnly
+from gossipsa.backends.reconciler.entry import Entry, ImportProgress, KernelOnly
 from gossipsa.backends.reconciler.host import Host
 from gossipsa.backends.reconciler.numbers import KeyHistory
 from gossipsa.backends.reconciler.obstacles import Needs, needs_of, why_unfit
@@ -137,7 +137,7 @@ class Arming:
             else:
                 entry = Entry(offer.client, offer.state, KeyHistory())
                 self._armed[offer.client] = Armed(
-                    offer, buffer, entry, *facts, KernelOnly(HandOver(sent=buffer))
+                    offer, buffer, entry, *facts, KernelOnly(ImportProgress(sent=buffer))
                 )
 
 

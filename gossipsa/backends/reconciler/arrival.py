@@ -17,7 +17,7 @@ from gossipsa.backends.reconciler.entry import (
     Active,
     Empty,
     Entry,
-    HandOver,
+    ImportProgress,
     KernelOnly,
     Passive,
     Staged,
@@ -107,16 +107,16 @@ async def activate(host: Host, batch: Batch) -> None:
     missed = []
     for entry in batch:
         assert isinstance(entry.phase, Passive)
-        client, hand_over, error = entry.client, entry.phase.hand_over, asked.errors.get(entry)
-        requests = (hand_over or entry.phase).requests if error is None else []
+        client, importing, error = entry.client, entry.phase.importing, asked.errors.get(entry)
+        requests = (importing or entry.phase).requests if error is None else []
         missed += requests
         entry.phase = Active(entry.phase.imported_by, requests)
-        if hand_over is None:
+        if importing is None:
             if error is not None:
                 entry.fail_order(str(error))
             continue
-        if hand_over.restores is not None:
-            host.answers.append(ClientRestored(client=client, epoch=hand_over.restores))
+        if importing.restores is not None:
+            host.answers.append(ClientRestored(client=client, epoch=importing.restores))
         elif error is None:
             host.answers.append(ClientImported(client=client))
         if error is not None:
@@ -179,7 +179,7 @@ async def _install_directly(host: Host, paths: Buffers[Any], batch: Batch) -> No
     await host.calls.kernel(batch, paths.send, lambda entry: [buffers[entry]])
     for entry in batch.all:
         if entry not in batch.errors:
-            entry.phase = KernelOnly(HandOver(sent=buffers[entry]))
+            entry.phase = KernelOnly(ImportProgress(sent=buffers[entry]))
         elif isinstance(batch.errors[entry], NotInstalledError):
             entry.history.note_unsent()
             del batch.errors[entry]

@@ -64,7 +64,7 @@ class Blocks:
     def holds_any(self, traffic: Iterable[Traffic]) -> bool:
         return bool(self._held) and any(each.as_listed() in self._held for each in traffic)
 
-    def holders(self, traffic: Traffic) -> list[Entry]:
+    def entries_for(self, traffic: Traffic) -> list[Entry]:
         return [self._entries[client] for client in self._held.users_of(traffic.as_listed())]
 
     def networks(self) -> set[Traffic]:
@@ -74,7 +74,7 @@ class Blocks:
     def inherited_by(self, state: ClientState) -> list[Traffic]:
         if not self.inherited:
             return []
-        # Older releases blocked in every scope, and the oldest from any source.
+        # Older versions blocked in every scope, and the oldest from any source.
         forms = (
             form
             for each in self._scopes.traffic(state)
@@ -165,7 +165,7 @@ class Blocks:
                 for each in self._held.of(entry.client)
                 if self._served.user_of(each, besides=entry.client) is not None
                 and each not in self.inherited
-                and not any(other.depends_on_block for other in set(self.holders(each)).difference(batch))
+                and not any(other.depends_on_block for other in set(self.entries_for(each)).difference(batch))
             ]
 
         if sharing := batch.where(shared):
@@ -209,6 +209,6 @@ class Blocks:
         traffic = self._held.of(entry.client)
         if len(self._held.release(entry.client)) < len(traffic) and entry.client in self._served:
             for each in traffic:
-                if not any(other.depends_on_block for other in self.holders(each)):
+                if not any(other.depends_on_block for other in self.entries_for(each)):
                     self._held.drop(each)
         return [each for each in traffic if each not in self._held]

@@ -49,7 +49,7 @@ Goal = Absent | Staged | Forwarding | Serving
 
 
 @dataclass(slots=True)
-class HandOver:
+class ImportProgress:
     """The progress of a client from the kernel into the IKE daemon."""
 
     restores: Epoch | None = None
@@ -78,14 +78,14 @@ class Empty:
 class KernelOnly:
     """The kernel has the real SAs. The IKE daemon does not have the client."""
 
-    hand_over: HandOver
+    importing: ImportProgress
 
 
 @dataclass(slots=True)
 class Suspended:
-    """A hand-over has blocked the client to replace its SAs."""
+    """An import has blocked the client to replace its SAs."""
 
-    hand_over: HandOver
+    importing: ImportProgress
     since_s: float
     final: dict[SaId, KernelSa] = field(default_factory=dict)
     """The real SAs that it has deleted."""
@@ -98,9 +98,9 @@ class Passive:
 
     imported_by: int
     """Which process of the IKE daemon, counted in restarts."""
-    hand_over: HandOver | None = None
+    importing: ImportProgress | None = None
     requests: list[IkeDatagram] = field(default_factory=list, compare=False)
-    """Without a hand-over, the IKE requests that have arrived between the commit and the activation."""
+    """Without `importing`, the IKE requests that have arrived between the commit and the activation."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,7 +141,7 @@ class Step(IntEnum):
     RENUMBER = auto()
     CLOSE_WINDOW = auto()
     ACTIVATE = auto()
-    HAND_OVER = auto()
+    IMPORT = auto()
     SET_MESSAGE_ID = auto()
     EXPECT_REQUEST = auto()
     REKEY = auto()
@@ -210,6 +210,6 @@ class Entry:
     @property
     def depends_on_block(self) -> bool:
         """True while the client's block must stay, even if it holds back a served client as well."""
-        if self.running in (Step.INSTALL, Step.HAND_OVER, Step.RENUMBER) or self.phase == CutOff(False):
+        if self.running in (Step.INSTALL, Step.IMPORT, Step.RENUMBER) or self.phase == CutOff(False):
             return True
         return isinstance(self.phase, Suspended | Unknown)

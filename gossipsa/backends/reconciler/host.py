@@ -131,7 +131,7 @@ class Host:
 
     def abandon(self, entry: Entry, phase: Phase) -> None:
         """Have a client removed from the host."""
-        entry.sent = entry.phase.hand_over.sent if isinstance(entry.phase, KernelOnly) else None
+        entry.sent = entry.phase.importing.sent if isinstance(entry.phase, KernelOnly) else None
         entry.goal, entry.phase, entry.moves, entry.unusable = Absent(), phase, (), ()
         entry.retries.clear()
         self.served.leave(entry.client)

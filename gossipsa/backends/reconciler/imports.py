@@ -20,7 +20,7 @@ from gossipsa.backends.reconciler.client_parts import client_routes, inbound_id,
 from gossipsa.backends.reconciler.entry import (
     Active,
     Entry,
-    HandOver,
+    ImportProgress,
     KernelOnly,
     Passive,
     Serving,
@@ -51,7 +51,7 @@ ROUND_S = 2.0
 _POSTPONED = IkeDaemonUnavailableError("the import of another client has not succeeded yet")
 
 
-class HandOvers:
+class ImportRounds:
     """A slow round ends early if `is_awaited`, and the loop plans the clients that are left again."""
 
     def __init__(self, is_awaited: Callable[[list[Entry]], bool]) -> None:
@@ -161,13 +161,13 @@ def _note_failure(host: Host, batch: Batch, entry: Entry, reason: str) -> None:
         if phase.failures >= FAILURES_MAX or now_s - phase.since_s >= SUSPENDED_MAX_S:
             _give_up(host, batch, entry, reason)
     elif isinstance(phase, KernelOnly) and is_refused:
-        if phase.hand_over.refused_since_s is None:
-            # mark: refused-hand-over-retried
-            phase.hand_over.refused_since_s = now_s
+        if phase.importing.refused_since_s is None:
+            # mark: refused-import-retried
+            phase.importing.refused_since_s = now_s
             host.report(Report(event="import-failed", client=entry.client, detail=reason))
-        limit_s = REFUSED_MAX_S if phase.hand_over.restores else FIRST_REFUSED_MAX_S
-        if now_s - phase.hand_over.refused_since_s >= limit_s and not phase.hand_over.is_reported:
-            phase.hand_over.is_reported = True
+        limit_s = REFUSED_MAX_S if phase.importing.restores else FIRST_REFUSED_MAX_S
+        if now_s - phase.importing.refused_since_s >= limit_s and not phase.importing.is_reported:
+            phase.importing.is_reported = True
             _tell_core(host, entry, reason, is_retried=True)
 
 
@@ -186,9 +186,9 @@ def _tell_core(host: Host, entry: Entry, reason: str, *, is_retried: bool) -> No
         host.answers.append(ClientLost(client=client, epoch=epoch, reason=reason, is_retried=is_retried))
 
 
-def _progress(entry: Entry) -> HandOver:
+def _progress(entry: Entry) -> ImportProgress:
     assert isinstance(entry.phase, KernelOnly | Suspended)
-    return entry.phase.hand_over
+    return entry.phase.importing
 
 
 def _suspended(entry: Entry) -> Suspended:

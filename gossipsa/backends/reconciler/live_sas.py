@@ -14,7 +14,7 @@ from gossipsa.backends.reconciler.calls import Batch
 from gossipsa.backends.reconciler.client_parts import Sas, inbound_id, sa_pairs
 from gossipsa.backends.reconciler.entry import Entry, Step, Suspended
 from gossipsa.backends.reconciler.host import Host
-from gossipsa.backends.reconciler.packet_limits import creator_limit, lane_limit, needs_fence
+from gossipsa.backends.reconciler.packet_limits import creator_limit, lane_limit, needs_limit
 from gossipsa.backends.reconciler.repair import note_usable
 from gossipsa.backends.reconciler.requests import effect_of
 from gossipsa.core.model.effects import CloseWindow, DiscardKey, Effect, Report
@@ -99,8 +99,8 @@ class CreatorLimits:
         self._is_limited: dict[SaId, bool] = {}
         """False for an SA whose limit was refused, which is reported only once."""
 
-    async def fence_creators(self, clients: Mapping[ClientId, ClientState], sas: Sas) -> None:
-        host, near = self._host, {sa_id for sa_id, sa in sas.items() if needs_fence(sa)}
+    async def limit_creators(self, clients: Mapping[ClientId, ClientState], sas: Sas) -> None:
+        host, near = self._host, {sa_id for sa_id, sa in sas.items() if needs_limit(sa)}
         known = self._is_limited = {each: self._is_limited[each] for each in near & self._is_limited.keys()}
         if not (near := {sa_id for sa_id in near if not known.get(sa_id)}):
             return

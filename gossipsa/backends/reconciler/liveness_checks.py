@@ -20,10 +20,10 @@ def answer_kept_check(host: Host, entry: Entry) -> None:
     No step may be working on the client. The core sends the response, unless the session has just ended.
     """
     phase, ike_sa = entry.phase, entry.state.ike_sa
-    if not isinstance(phase, KernelOnly) or not phase.hand_over.requests or not _may_answer(host, entry):
+    if not isinstance(phase, KernelOnly) or not phase.importing.requests or not _may_answer(host, entry):
         return
-    hand_over, expected = phase.hand_over, ike_sa.message_id_responder
-    for request in hand_over.requests:
+    importing, expected = phase.importing, ike_sa.message_id_responder
+    for request in importing.requests:
         # Only the IKE daemon follows a client that roams, or whose NAT mapping has changed.
         if (request.source, request.destination) != (ike_sa.remote, ike_sa.local):
             continue
@@ -32,8 +32,8 @@ def answer_kept_check(host: Host, entry: Entry) -> None:
             continue
         is_forced = any(each and each.forces_encapsulation for each in host.scopes.policies_of(entry.state))
         if response := response_to_check(request.data, ike_sa, forces_encapsulation=is_forced):
-            hand_over.answered = expected
-            hand_over.requests[:] = (each for each in hand_over.requests if each.data != request.data)
+            importing.answered = expected
+            importing.requests[:] = (each for each in importing.requests if each.data != request.data)
             entry.state = entry.state.with_message_ids(
                 initiator=ike_sa.message_id_initiator, responder=expected + 1
             )
@@ -43,6 +43,6 @@ def answer_kept_check(host: Host, entry: Entry) -> None:
 
 def _may_answer(host: Host, entry: Entry) -> bool:
     """False if the client may be better off reconnecting, or if the IKE daemon is about to answer it."""
-    if entry.goal != Serving() or entry.unusable or entry.is_suspect or entry.failures(Step.HAND_OVER):
+    if entry.goal != Serving() or entry.unusable or entry.is_suspect or entry.failures(Step.IMPORT):
         return False
     return entry.order is None and not host.has_few_arrivals

@@ -47,7 +47,7 @@ from gossipsa.core.model.inputs import ImportsRunning, Input
 BATCH_MAX = dict.fromkeys(Step, 256) | {
     Step.INSTALL: 64,
     Step.FORWARD: 128,
-    Step.HAND_OVER: imports.BATCH_MAX,
+    Step.IMPORT: imports.BATCH_MAX,
     Step.REKEY: 64,
     Step.REPLACE_KEYS: 16,
     Step.INSPECT: 1024,
@@ -61,7 +61,7 @@ _READY_PER_STAGED = 4
 _GATHERING_S = 1.0
 """While a large takeover is being committed, clients' requests wait this long, so that they share a round."""
 _STALLED_S, _COMMITS_MAX_S = 2.0, 90.0
-"""The same as `Loop.quiet_s` and `hand_over_wait_s`, while a large takeover is being committed."""
+"""The same as `Loop.quiet_s` and `import_wait_s`, while a large takeover is being committed."""
 PRECEDENCE_MAX_S = 5.0
 """How long other work yields to a round without progress, and clients with a request to traffic."""
 _ARRIVALS = (InstallClient, ActivateClient)
@@ -91,8 +91,8 @@ class Loop:
     """
 
     quiet_s = 0.25
-    """Hand-overs that can wait begin once no client has arrived for this long."""
-    hand_over_wait_s = 30.0
+    """Imports that can wait begin once no client has arrived for this long."""
+    import_wait_s = 30.0
     """They wait no longer than this, because only the IKE daemon follows a client's NAT mapping."""
 
     def __init__(self, host: Host, *, answer: Callable[[Sequence[Input]], Awaitable[None]]) -> None:
@@ -100,12 +100,12 @@ class Loop:
         self.answer = answer
         self.progress = Signal(host.runtime)
         self.unanswered = 0
-        self._hand_overs = imports.HandOvers(self._is_awaited)
+        self._import_rounds = imports.ImportRounds(self._is_awaited)
         self.steps: dict[Step, Callable[[Host, Batch], Awaitable[None]]] = {
             Step.INSTALL: arrival.install,
             Step.FORWARD: arrival.forward,
             Step.ACTIVATE: arrival.activate,
-            Step.HAND_OVER: self._hand_overs,
+            Step.IMPORT: self._import_rounds,
             Step.CUT_OFF: removal.cut_off,
             Step.CLEAR: removal.clear,
             Step.RENUMBER: live_sas.renumber,
@@ -139,11 +139,11 @@ class Loop:
     @property
     def is_importing(self) -> bool:
         """True while a round of a large import runs and makes progress."""
-        return self._has_precedence and not self._has_room(Step.HAND_OVER)
+        return self._has_precedence and not self._has_room(Step.IMPORT)
 
     def waiting(self) -> int:
         """Return how much work is in progress or due now, roughly in clients."""
-        queued = len(self._queued) - len(self._queues[Step.HAND_OVER, True].entries)
+        queued = len(self._queued) - len(self._queues[Step.IMPORT, True].entries)
         return max(self.unanswered, queued + self._running.total()) + len(self.host.answers)
 
     def submit(self, entry: Entry, effect: orders.ClientEffect) -> None:
@@ -182,7 +182,7 @@ class Loop:
         """Plan the clients again that may have been waiting for the IKE daemon."""
         for entry in tuple(self.host.table.entries.values()):
             if entry.retries or self.host.blocks.has(entry):
-                for step in (Step.HAND_OVER, Step.CUT_OFF, Step.CLEAR):
+                for step in (Step.IMPORT, Step.CUT_OFF, Step.CLEAR):
                     entry.retries.pop(step, None)
                 self.replan(entry)
 
@@ -205,10 +205,10 @@ class Loop:
                 host.answers.append(answer)
             if not entry.backlog:
                 break
-        if step is Step.HAND_OVER:
+        if step is Step.IMPORT:
             liveness_checks.answer_kept_check(host, entry)
         self._enqueue(entry, None if step is None else self._queues[step, plan.can_wait(entry, step)])
-        if step is Step.HAND_OVER and self._has_many and plan.has_request(entry):
+        if step is Step.IMPORT and self._has_many and plan.has_request(entry):
             self._queued[entry].entries.move_to_end(entry, last=False)
         host.table.refresh(entry)
         is_gone = step is None and isinstance(entry.phase, Empty)
@@ -252,8 +252,8 @@ class Loop:
     def _announce_round(self) -> float:
         """Tell the core whether imports have precedence. Return when that ends at the latest."""
         # A client that has roamed is cleared and installed again, and has no traffic meanwhile.
-        is_working = not self._has_room(Step.HAND_OVER) or self._running[Step.CLEAR] > 0
-        until_s = max(self._round_began_s, self._hand_overs.progress_s) + PRECEDENCE_MAX_S
+        is_working = not self._has_room(Step.IMPORT) or self._running[Step.CLEAR] > 0
+        until_s = max(self._round_began_s, self._import_rounds.progress_s) + PRECEDENCE_MAX_S
         is_large = self._has_many or self._has_precedence
         has_precedence = is_working and is_large and self.host.runtime.now_s() < until_s
         if has_precedence != self._has_precedence:
@@ -279,9 +279,9 @@ class Loop:
             self._queued[entry] = queue
 
     def _has_room(self, step: Step) -> bool:
-        if step in (Step.ACTIVATE, Step.HAND_OVER):
+        if step in (Step.ACTIVATE, Step.IMPORT):
             # An activation occupies the IKE daemon, which would prolong the pause of suspended clients.
-            return not self._running[Step.ACTIVATE] and not self._running[Step.HAND_OVER]
+            return not self._running[Step.ACTIVATE] and not self._running[Step.IMPORT]
         # The IKE daemon imports one batch while the kernel gets the keys of the previous one.
         return self._running[step] < (2 if step is Step.INSTALL else 1)
 
@@ -291,7 +291,7 @@ class Loop:
 
     def _due_s(self, queue: _Queue) -> float:
         if (
-            queue.step is Step.HAND_OVER
+            queue.step is Step.IMPORT
             and not queue.can_wait
             and self._has_many
             and not self.host.table.suspended
@@ -304,34 +304,32 @@ class Loop:
                 took_s = min(self._round_ended_s - self._round_began_s, PRECEDENCE_MAX_S)
                 gathered_s = max(queue.since_s, self._round_ended_s) + _GATHERING_S
                 return max(gathered_s, self._round_ended_s + took_s) if took_s > 0 else gathered_s
-        if not queue.can_wait or (queue.step is Step.HAND_OVER and self.host.has_few_arrivals):
+        if not queue.can_wait or (queue.step is Step.IMPORT and self.host.has_few_arrivals):
             return -math.inf
-        if queue.step is Step.HAND_OVER and self.host.table.unconfirmed and self._has_many:
+        if queue.step is Step.IMPORT and self.host.table.unconfirmed and self._has_many:
             # Until the core has committed a client, the client has no new copies.
             return min(self._arrived_s + _STALLED_S, queue.since_s + _COMMITS_MAX_S)
-        if queue.step is Step.HAND_OVER:
-            return min(
-                max(self._arrived_s, queue.since_s) + self.quiet_s, queue.since_s + self.hand_over_wait_s
-            )
+        if queue.step is Step.IMPORT:
+            return min(max(self._arrived_s, queue.since_s) + self.quiet_s, queue.since_s + self.import_wait_s)
         coming = len(self.host.table.staged) + self._running[Step.FORWARD]
         is_early = self._is_installing or coming * _READY_PER_STAGED > len(queue.entries)
         return queue.since_s + _ACTIVATION_DELAY_S if is_early else -math.inf
 
     @property
     def _others_are_due(self) -> bool:
-        others = self._queues[Step.HAND_OVER, True]
+        others = self._queues[Step.IMPORT, True]
         return bool(others.entries) and self._due_s(others) <= self.host.runtime.now_s()
 
     def _is_awaited(self, running: list[Entry]) -> bool:
         """True if a client waits for this round's activation, or for the next round."""
         if self._queues[Step.ACTIVATE, False].entries or self._queues[Step.ACTIVATE, True].entries:
             return True
-        clients = (*running, *islice(self._queues[Step.HAND_OVER, False].entries, 1))
+        clients = (*running, *islice(self._queues[Step.IMPORT, False].entries, 1))
         return any(map(plan.has_request, clients))
 
     def _begin_round(self) -> list[Entry]:
         self._round_began_s, size = self.host.runtime.now_s(), imports.BATCH_MAX
-        askers, others = self._queues[Step.HAND_OVER, False], self._queues[Step.HAND_OVER, True]
+        askers, others = self._queues[Step.IMPORT, False], self._queues[Step.IMPORT, True]
         # A round that has ended early has put its remaining clients at the end.
         askers.entries = OrderedDict.fromkeys(sorted(askers.entries, key=plan.urgency))
         entries = askers.take(size)
@@ -348,7 +346,7 @@ class Loop:
         size = BATCH_MAX[queue.step]
         if queue.step is Step.INSTALL:
             size, self._install_size = self._install_size, min(2 * self._install_size, size)
-        is_round = queue.step is Step.HAND_OVER and (self._has_many or self._has_precedence)
+        is_round = queue.step is Step.IMPORT and (self._has_many or self._has_precedence)
         batch = Batch(self._begin_round() if is_round else queue.take(size))
         for entry in batch.all:
             del self._queued[entry]
@@ -357,17 +355,17 @@ class Loop:
         return batch
 
     async def _import_rivals_first(self, batch: Batch) -> None:
-        """Hand over the peers' earlier connections, which may be dead. The last import gets the traffic."""
+        """Import the peers' earlier connections, which may be dead. The last import gets the traffic."""
         beside = (entry for entry in batch if isinstance(entry.goal, Staged) and entry.goal.is_beside)
         rivals = [rival for entry in beside for rival in self.host.rivals(entry)]
         rivals = [rival for rival in rivals if isinstance(rival.goal, Serving)]
         for rival in rivals:
             if isinstance(rival.phase, KernelOnly):
-                rival.phase.hand_over.goes_first = True
+                rival.phase.importing.goes_first = True
                 self.replan(rival)
         with self.host.runtime.move_on_at(self.host.runtime.now_s() + PRECEDENCE_MAX_S):
             while any(
-                isinstance(each.phase, KernelOnly | Suspended) and not each.failures(Step.HAND_OVER)
+                isinstance(each.phase, KernelOnly | Suspended) and not each.failures(Step.IMPORT)
                 for each in rivals
             ):
                 await self.progress.wait()

@@ -14,7 +14,7 @@ from gossipsa.backends.reconciler.entry import (
     Empty,
     Entry,
     Forwarding,
-    HandOver,
+    ImportProgress,
     KernelOnly,
     Order,
     Passive,
@@ -34,7 +34,7 @@ from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ChildSa, ClientState
 
 
-class Found(Effect, frozen=True):
+class Adopted(Effect, frozen=True):
     """Adoption has found a client of an earlier instance."""
 
     client: ClientId
@@ -66,7 +66,7 @@ ClientEffect = (
     | ExpireChild
     | BlockClient
     | DiscardKey
-    | Found
+    | Adopted
     | Changed
 )
 
@@ -133,7 +133,7 @@ def accept(host: Host, entry: Entry, effect: Effect) -> None:
         case Changed():
             _follow(host, entry, effect.state)
         # Records can arrive late, when this instance is already installing or removing the client.
-        case Found() if entry.phase in (Empty(), Active()):
+        case Adopted() if entry.phase in (Empty(), Active()):
             _adopt(host, entry, effect)
 
 
@@ -182,10 +182,10 @@ def _activate(host: Host, entry: Entry, order: Order, effect: effects.ActivateCl
         entry.goal = Serving(effect.stays_blocked)
         entry.retries.clear()
         if isinstance(entry.phase, Passive) and entry.phase.imported_by != host.ike_restarts:
-            entry.phase = KernelOnly(HandOver(restores=effect.epoch))
+            entry.phase = KernelOnly(ImportProgress(restores=effect.epoch))
         if effect.request and isinstance(phase := entry.phase, KernelOnly | Passive):
             ike_sa = effect.state.ike_sa
-            keeper = phase.hand_over if isinstance(phase, KernelOnly) else phase.hand_over or phase
+            keeper = phase.importing if isinstance(phase, KernelOnly) else phase.importing or phase
             keeper.requests.append(IkeDatagram(ike_sa.remote, ike_sa.local, effect.request))
     elif isinstance(entry.goal, Absent):
         entry.fail_order(NOT_INSTALLED)
@@ -209,14 +209,14 @@ def _restore(host: Host, entry: Entry, effect: effects.RestoreClient) -> None:
     match entry.goal, entry.phase:
         case Absent(), _:
             entry.fail_order(NOT_INSTALLED)
-        case _, KernelOnly(hand_over) | Suspended(hand_over):
-            hand_over.restores = hand_over.restores and effect.epoch
-            hand_over.refused_since_s = None
+        case _, KernelOnly(importing) | Suspended(importing):
+            importing.restores = importing.restores and effect.epoch
+            importing.refused_since_s = None
         case _, Passive(imported_by) | Active(imported_by) if imported_by == host.ike_restarts:
             pass
         case _:
             set_state(entry, effect.state)
-            entry.phase = KernelOnly(HandOver(restores=effect.epoch))
+            entry.phase = KernelOnly(ImportProgress(restores=effect.epoch))
 
 
 def _follow(host: Host, entry: Entry, state: ClientState) -> None:
@@ -232,7 +232,7 @@ def _follow(host: Host, entry: Entry, state: ClientState) -> None:
             entry.retries.pop(Step.FORWARD, None)
 
 
-def _adopt(host: Host, entry: Entry, found: Found) -> None:
+def _adopt(host: Host, entry: Entry, found: Adopted) -> None:
     if isinstance(found.phase, Unknown):
         _start_over(host, entry, found.state, found.phase)
     elif entry.phase == Empty():

@@ -33,7 +33,7 @@ def creator_limit(sa: KernelSa) -> SetPacketLimit:
     return SetPacketLimit(id=sa.id, soft=CREATOR_REKEY, hard=last, keeps_lower=True)
 
 
-def needs_fence(sa: KernelSa) -> bool:
+def needs_limit(sa: KernelSa) -> bool:
     """Return True if an outbound SA is nearing the shared region and has no limit to stop it there.
 
     With hardware offload the kernel may know only the packet count, not the sequence number.
@@ -47,14 +47,14 @@ def lane_limit(sa: SaId, *, sent: int, last: int) -> SetPacketLimit:
     return SetPacketLimit(id=sa, soft=sent + (last - sent) * 3 // 4, hard=last)
 
 
-def is_fenced(sa: KernelSa) -> bool:
+def has_safe_limit(sa: KernelSa) -> bool:
     """Return True if the SA's packet limit stops it before the end of the shared region."""
     return sa.packet_limit < SHARED_END
 
 
 def is_in_lane(sa: KernelSa) -> bool:
     """Return True if an outbound SA was installed by a takeover and is limited to a lane."""
-    return sa.sent >= CREATOR_LAST and is_fenced(sa)
+    return sa.sent >= CREATOR_LAST and has_safe_limit(sa)
 
 
 def last_number_of(sa: KernelSa) -> int:
@@ -62,4 +62,4 @@ def last_number_of(sa: KernelSa) -> int:
 
     An SA without a packet limit belongs to its creator, which has not set the limit yet.
     """
-    return sa.packet_limit if is_fenced(sa) else CREATOR_LAST
+    return sa.packet_limit if has_safe_limit(sa) else CREATOR_LAST

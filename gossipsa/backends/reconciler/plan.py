@@ -29,15 +29,15 @@ REKEYS_MAX = 3
 _TOWARDS_GOAL: dict[tuple[type, type], Step] = {
     (Staged, Empty): Step.INSTALL,
     (Staged, Unknown): Step.INSTALL,
-    (Serving, KernelOnly): Step.HAND_OVER,
-    (Serving, Suspended): Step.HAND_OVER,
+    (Serving, KernelOnly): Step.IMPORT,
+    (Serving, Suspended): Step.IMPORT,
     (Serving, Passive): Step.ACTIVATE,
     (Absent, Unknown): Step.CUT_OFF,
     (Absent, CutOff): Step.CLEAR,
 }
 _UNBLOCKED = {(Absent, Empty), *product((Forwarding, Serving), (KernelOnly, Passive, Active))}
 """The goals and phases that need no block."""
-_IN_BACKGROUND = (None, Step.HAND_OVER, Step.INSPECT, Step.REPLACE_KEYS)
+_IN_BACKGROUND = (None, Step.IMPORT, Step.INSPECT, Step.REPLACE_KEYS)
 
 
 def steps_for(entry: Entry, blocks: Blocks) -> Iterator[Step]:
@@ -81,28 +81,28 @@ def may_unblock(entry: Entry, blocks: Blocks) -> bool:
 def can_wait(entry: Entry, step: Step) -> bool:
     """Tell whether a step should yield to takeovers, because the client has traffic and needs no more."""
     phase = entry.phase
-    if step is Step.HAND_OVER and isinstance(phase, KernelOnly):
-        progress = phase.hand_over
+    if step is Step.IMPORT and isinstance(phase, KernelOnly):
+        progress = phase.importing
         return not (
             progress.requests or progress.restores or progress.goes_first or entry.order or entry.unusable
         )
     if step is Step.ACTIVATE and isinstance(phase, Passive):
-        return phase.hand_over is None and entry.goal == Serving() and not entry.unusable
+        return phase.importing is None and entry.goal == Serving() and not entry.unusable
     return False
 
 
 def has_request(entry: Entry) -> bool:
-    """True if one of the client's IKE requests waits for its hand-over."""
-    hand_over = entry.phase.hand_over if isinstance(entry.phase, KernelOnly | Passive) else None
-    return hand_over is not None and bool(hand_over.requests)
+    """True if one of the client's IKE requests waits for its import."""
+    importing = entry.phase.importing if isinstance(entry.phase, KernelOnly | Passive) else None
+    return importing is not None and bool(importing.requests)
 
 
 def urgency(entry: Entry) -> float:
-    """Sorts hand-overs: clients without traffic first, and then those whose request has waited longest."""
+    """Sorts imports: clients without traffic first, and then those whose request has waited longest."""
     if not isinstance(entry.phase, KernelOnly) or entry.unusable:
         return -math.inf
-    hand_over = entry.phase.hand_over
-    return hand_over.asked_s if hand_over.requests else math.inf
+    importing = entry.phase.importing
+    return importing.asked_s if importing.requests else math.inf
 
 
 def delays_answer(entry: Entry, step: Step | None) -> bool:
@@ -113,4 +113,4 @@ def delays_answer(entry: Entry, step: Step | None) -> bool:
 
 def retry_delay_s(step: Step, failures: int) -> float:
     first_s = 2.0 if step is Step.REPLACE_KEYS else 0.25
-    return min(first_s * 2.0 ** min(failures - 1, 8), 2.0 if step is Step.HAND_OVER else 30.0)
+    return min(first_s * 2.0 ** min(failures - 1, 8), 2.0 if step is Step.IMPORT else 30.0)

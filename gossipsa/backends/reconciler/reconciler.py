@@ -14,7 +14,7 @@ from gossipsa.backends.reconciler.arming import Arming, ArmingEffect
 from gossipsa.backends.reconciler.calls import SAS_AT_ONCE
 from gossipsa.backends.reconciler.entry import (
     Active,
-    HandOver,
+    ImportProgress,
     KernelOnly,
     Passive,
     Serving,
@@ -24,7 +24,7 @@ from gossipsa.backends.reconciler.entry import (
 from gossipsa.backends.reconciler.lingering import still_lingering
 from gossipsa.backends.reconciler.loop import Loop
 from gossipsa.backends.reconciler.obstacles import Forecast
-from gossipsa.backends.reconciler.orders import Changed, ClientEffect, Found
+from gossipsa.backends.reconciler.orders import Adopted, Changed, ClientEffect
 from gossipsa.backends.reconciler.requests import NOT_HELD, keep, keep_last
 from gossipsa.backends.reconciler.runtime import Signal
 from gossipsa.backends.reconciler.sa_table import SaTable
@@ -82,7 +82,7 @@ class Reconciler:
         }
         self._has_chore = Signal(host.runtime)
         self._ike_daemon_seen = host.runtime.new_event()
-        self._has_found_clients = False
+        self._has_adopted_clients = False
         self._removed: set[ClientId] | None = None
         """During an adoption, the clients that the core has given up since it began."""
         self._adopted = host.runtime.new_event()
@@ -112,7 +112,7 @@ class Reconciler:
             match effect:
                 case effects.RemoveClient(client=client) | effects.RouteClient(client=client, present=False):
                     self._removed.add(client)
-                case Found(client=client) if client in self._removed:
+                case Adopted(client=client) if client in self._removed:
                     # The listing is older than the removal.
                     return None
         if isinstance(effect, Chore):
@@ -154,15 +154,15 @@ class Reconciler:
     def ike_daemon_started(self, event: IkeDaemonStarted) -> None:
         self._host.ike_restarts += not event.resumed
         self._has_obstacle = bool(event.obstacle)
-        self._has_found_clients |= event.resumed
+        self._has_adopted_clients |= event.resumed
         self._ike_daemon_seen.set()
         self._loop.retry_now()
 
     def hear(self, datagram: IkeDatagram) -> None:
-        """Keep an IKE request that the IKE daemon cannot answer yet, and hand its client over at once.
+        """Keep an IKE request that the IKE daemon cannot answer yet, and import its client at once.
 
         A liveness check is answered instead. An active client's last request is kept too, in case the IKE
-        daemon ignores it. The request is not authenticated here. A forged one only brings the hand-over
+        daemon ignores it. The request is not authenticated here. A forged one only brings the import
         forward, or displaces the kept one.
         """
         try:
@@ -179,19 +179,19 @@ class Reconciler:
         phase = entry.phase
         if isinstance(phase, Active):
             keep_last(phase, datagram)
-        elif isinstance(phase, KernelOnly | Suspended | Passive) and phase.hand_over:
+        elif isinstance(phase, KernelOnly | Suspended | Passive) and phase.importing:
             # The core repeats the response to a check that has been answered.
-            if header.message_id != phase.hand_over.answered and self._keep(phase.hand_over, datagram):
+            if header.message_id != phase.importing.answered and self._keep(phase.importing, datagram):
                 self._loop.replan(entry)
         elif (
             isinstance(phase, Passive) and isinstance(entry.goal, Serving) and keep(phase.requests, datagram)
         ):
             self._loop.replan(entry)
 
-    def _keep(self, hand_over: HandOver, datagram: IkeDatagram) -> bool:
-        if not hand_over.requests:
-            hand_over.asked_s = self._host.runtime.now_s()
-        return keep(hand_over.requests, datagram)
+    def _keep(self, importing: ImportProgress, datagram: IkeDatagram) -> bool:
+        if not importing.requests:
+            importing.asked_s = self._host.runtime.now_s()
+        return keep(importing.requests, datagram)
 
     def suspect(self, ids: Iterable[SaId] | None) -> None:
         """Have the clients of these SAs inspected, because the kernel may have lost them. None means all."""
@@ -312,7 +312,7 @@ class Reconciler:
 
     async def _report_empty_host(self) -> None:
         await self._ike_daemon_seen.wait()
-        if not self._has_found_clients:
+        if not self._has_adopted_clients:
             await self._loop.answer([HostWasEmpty()])
 
     async def _keep_forecast(self) -> None:
@@ -335,7 +335,7 @@ class Reconciler:
         # After a failback, the pools do not know the virtual IP of a client that is not imported yet.
         addresses = list(effect.addresses)
         for entry in self._host.table.entries.values():
-            if isinstance(entry.phase, KernelOnly | Suspended) and not entry.phase.hand_over.restores:
+            if isinstance(entry.phase, KernelOnly | Suspended) and not entry.phase.importing.restores:
                 addresses += entry.state.ike_sa.virtual_addresses
         try:
             await self._host.ike.keep_addresses(tuple(dict.fromkeys(addresses)))

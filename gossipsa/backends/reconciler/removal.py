@@ -95,7 +95,7 @@ def _unshared_traffic(host: Host, entry: Entry) -> list[OutboundBlock]:
         each.block()
         for each in (() if why_unblockable(traffic) else traffic)
         if host.served.user_of(each, besides=entry.client) is None
-        and all(isinstance(holder.goal, Absent) for holder in host.blocks.holders(each))
+        and all(isinstance(entry.goal, Absent) for entry in host.blocks.entries_for(each))
     ]
 
 

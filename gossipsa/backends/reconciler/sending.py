@@ -12,7 +12,7 @@ from gossipsa.backends.kernel.data_paths import NotInstalledError
 from gossipsa.backends.reconciler.arming import Armed, Arming
 from gossipsa.backends.reconciler.calls import Batch
 from gossipsa.backends.reconciler.client_parts import sa_pairs
-from gossipsa.backends.reconciler.entry import Empty, Entry, Forwarding, HandOver, Step, Unknown
+from gossipsa.backends.reconciler.entry import Empty, Entry, Forwarding, ImportProgress, Step, Unknown
 from gossipsa.backends.reconciler.host import Host
 from gossipsa.backends.reconciler.loop import Loop
 from gossipsa.backends.reconciler.obstacles import why_in_use
@@ -31,7 +31,7 @@ class Sending:
         self._arming = arming
         self._queue: deque[Entry] = deque()
         self._messages: dict[Entry, Armed] = {}
-        self.unsent: dict[IkeSpis, HandOver] = {}
+        self.unsent: dict[IkeSpis, ImportProgress] = {}
         """Where the queued clients' requests are kept. After a lost retransmission, the next takes 7 s."""
         self._changed = Signal(loop.host.runtime)
         loop.steps[Step.SEND] = self._send
@@ -45,7 +45,7 @@ class Sending:
             else:
                 entries.append(host.table.admit(armed.entry))
                 self._messages[armed.entry] = armed
-                self.unsent[armed.entry.state.ike_sa.spis] = armed.phase.hand_over
+                self.unsent[armed.entry.state.ike_sa.spis] = armed.phase.importing
         if skipped:
             host.answers.append(ArmedForwarded(skipped=tuple(skipped)))
         self._loop.reserve(entries, Step.SEND)

@@ -48,7 +48,7 @@ from gossipsa.backends.strongswan.importing.import_plan import (
 from gossipsa.backends.strongswan.importing.importer import Importer
 from gossipsa.backends.strongswan.importing.listing import list_aside
 from gossipsa.backends.strongswan.importing.stand_ins import as_importable, stand_ins
-from gossipsa.backends.strongswan.importing.suitability import CharonMeans, check_client
+from gossipsa.backends.strongswan.importing.suitability import CharonCapabilities, check_client
 from gossipsa.backends.strongswan.pools.address_pools import AddressPools
 from gossipsa.backends.strongswan.segments import segment_of
 from gossipsa.backends.strongswan.settings import CharonSettings
@@ -207,23 +207,25 @@ class Charon:
                 connections = await self._follower.look_at_configuration(session)
                 if session.connections is None:
                     raise CharonUnavailableError("charon has not loaded its connections yet")
-            answers = await self._check(clients, self._means(session, connections))
+            answers = await self._check(clients, self._capabilities(session, connections))
             if any(answers) and not self._follower.recent_configuration(session):
                 # charon does not announce a reload, which may have brought what the clients need.
                 loaded = await self._follower.look_at_configuration(session)
                 if loaded != connections:
-                    answers = await self._check(clients, self._means(session, loaded))
+                    answers = await self._check(clients, self._capabilities(session, loaded))
         except IkeDaemonError as error:
             return (error,) * len(clients)
         return answers
 
-    async def _check(self, clients: Sequence[ImportClient], means: CharonMeans) -> tuple[Answer, ...]:
+    async def _check(
+        self, clients: Sequence[ImportClient], capabilities: CharonCapabilities
+    ) -> tuple[Answer, ...]:
         answers: list[Answer] = []
         for number, each in enumerate(clients):
             if number % _CHECKS_A_TURN == 0:
                 await trio.lowlevel.checkpoint()
             try:
-                check_client(as_importable(each.state, self._configured), means)
+                check_client(as_importable(each.state, self._configured), capabilities)
                 answers.append(None)
             except CharonRefusedError as error:
                 answers.append(error)
@@ -698,8 +700,8 @@ class Charon:
             raise CharonRefusedError(f"charon has no {what}")
         await session.commands.request(command, {argument: number, **options})
 
-    def _means(self, session: CharonSession, connections: Connections) -> CharonMeans:
-        return CharonMeans(
+    def _capabilities(self, session: CharonSession, connections: Connections) -> CharonCapabilities:
+        return CharonCapabilities(
             connections=connections,
             algorithms=session.algorithms,
             plugins=session.plugins,
@@ -718,7 +720,7 @@ class Charon:
             async with stand_ins(session.commands, states, self._configured) as loaded:
                 return await self._importer.install(
                     states,
-                    means=self._means(session, connections),
+                    capabilities=self._capabilities(session, connections),
                     listing=session.listing,
                     decoys={number for number, each in enumerate(clients) if each.with_decoy_keys},
                     stand_ins=loaded,

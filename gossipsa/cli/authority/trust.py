@@ -63,7 +63,7 @@ def _trust(options: argparse.Namespace) -> None:
     status = msgspec.convert(ask_summary(options.config), KnownMesh)
     if trust.version > status.identity.trust_version and not options.force:
         _refuse_undone_revocations(trust, options.config, status.identity.trust_version)
-    handover = hand_over(
+    effect = install_trust_list(
         trust,
         status,
         lambda: ask(options.config, "trust", trust=text),
@@ -71,9 +71,9 @@ def _trust(options: argparse.Namespace) -> None:
         force=options.force,
     )
     if options.json:
-        print_json(handover)
+        print_json(effect)
         return
-    for line in handover.lines():
+    for line in effect.lines():
         print(line)
 
 
@@ -142,7 +142,7 @@ class KnownMesh(msgspec.Struct, frozen=True, kw_only=True):
     members: tuple[KnownMember, ...]
 
 
-class Handover(msgspec.Struct, frozen=True, kw_only=True):
+class TrustListEffect(msgspec.Struct, frozen=True, kw_only=True):
     """The effect of installing a trust list."""
 
     gateway: str
@@ -186,9 +186,9 @@ class ExpulsionError(GossipsaError):
     """The list would expel gateways that were not revoked, so it was not installed."""
 
 
-def hand_over(
+def install_trust_list(
     trust: TrustList, status: KnownMesh, hand: Callable[[], object], *, dry_run: bool, force: bool
-) -> Handover:
+) -> TrustListEffect:
     """Install a trust list, and return the effect.
 
     Args:
@@ -214,7 +214,7 @@ def hand_over(
     if not dry_run:
         hand()
     is_newer = trust.version > known
-    return Handover(
+    return TrustListEffect(
         gateway=status.name,
         version=trust.version,
         before=known,

@@ -136,7 +136,7 @@ def _complaints(configuration: Configuration, keyring: Keyring) -> Iterator[str]
 
 def _absent_from_host(configuration: Configuration) -> Iterator[str]:
     """Interfaces and programs that this host lacks. They may appear later, so the file is still valid."""
-    track, addresses = configuration.track, configuration.address_means
+    track, addresses = configuration.track, configuration.address_backend
     for key, names in (
         ("track.interfaces", track.interfaces),
         ("addresses.interface", (addresses.interface,)),
@@ -174,10 +174,10 @@ def describe_addresses(configuration: Configuration) -> Iterator[str]:
     """Describes the configured service addresses; yields nothing if there are none."""
     settings = configuration.gateway.addresses
     if settings.own:
-        yield f"service addresses, moved by {configuration.address_means.by}: {_listed(settings.own)}"
+        yield f"service addresses, moved by {configuration.address_backend.by}: {_listed(settings.own)}"
     if settings.takes:
         yield f"standby for service addresses in {_listed(settings.takes)}"
-    for group in configuration.address_means.group:
+    for group in configuration.address_backend.group:
         yield f"address group: {', '.join(map(str, group.members))}"
 
 

@@ -74,8 +74,8 @@ def _clients(options: argparse.Namespace) -> None:
         print("docs/troubleshooting.md explains each reason and its remedy.", file=sys.stderr)
     else:
         _list(clients)
-    if options.cannot_be_moved and (immovable := answer.get("immovable")):
-        print(summarise(immovable), file=sys.stderr)
+    if options.cannot_be_moved and (unprotected := answer.get("immovable")):
+        print(summarise(unprotected), file=sys.stderr)
 
 
 def _list(clients: Sequence[ClientStatus]) -> None:
@@ -86,7 +86,7 @@ def _list(clients: Sequence[ClientStatus]) -> None:
             client.remote,
             client.owner,
             ", ".join(client.replicas),
-            _movable(client),
+            _protected(client),
         )
         for client in clients
     ]
@@ -118,7 +118,7 @@ def _name(client: ClientStatus) -> str:
     return client.identity or client.client[:12]
 
 
-def _movable(client: ClientStatus) -> str:
+def _protected(client: ClientStatus) -> str:
     if client.redirect_unproven:
         return "only if it follows a redirect"
     if client.unprotected_because:

@@ -20,7 +20,7 @@ from gossipsa.daemon.doctor.examine import examine
 from gossipsa.daemon.health.conditions import Condition
 from gossipsa.daemon.health.gateway_reasons import UP_STATES, reachable_peers
 from gossipsa.daemon.health.summary import assess
-from gossipsa.daemon.process.version import release
+from gossipsa.daemon.process.version import own_version
 from gossipsa.errors import GossipsaError
 from gossipsa.findings import Check, Finding
 from gossipsa.plain_text import plain
@@ -35,9 +35,9 @@ _JUST_CONNECTED_S = 1.0
 
 def require_ready(config: Path, status: GatewayStatus) -> None:
     """Raise GossipsaError, with the reasons, unless the gateway with this status is ready."""
-    if status.version != release():
+    if status.version != own_version():
         raise GossipsaError(
-            f"not ready: the daemon is not the installed version {release()}. Run `gossipsa restart`"
+            f"not ready: the daemon is not the installed version {own_version()}. Run `gossipsa restart`"
         )
     findings = examine(load_configuration(config), is_running=True).findings
     mesh = msgspec.convert(ask(config, "members"), MeshAnswers)

@@ -9,7 +9,7 @@ from gossipsa.cli.common.outcomes import describe_failover, describe_stop
 from gossipsa.cli.common.text_table import heading, table
 from gossipsa.cli.common.times import local_time
 from gossipsa.cli.operate.verify import drill_table
-from gossipsa.core.swim.outputs import Way
+from gossipsa.core.swim.outputs import MeshPath
 from gossipsa.daemon.health.summary import Health, assess
 from gossipsa.daemon.health.terminal_view import render_health
 from gossipsa.plain_text import plain, plural
@@ -18,9 +18,9 @@ from gossipsa.status import ClientStatus, GatewayStatus, MemberStatus
 CLIENTS_SHOWN = 50
 _EMPTY = "-"
 _REMARKS = {
-    f"no {Way.DATAGRAMS_OUT.value}": "UDP to it blocked",
-    f"no {Way.DATAGRAMS_IN.value}": "UDP from it blocked",
-    f"no {Way.STREAM.value}": "TCP blocked",
+    f"no {MeshPath.DATAGRAMS_OUT.value}": "UDP to it blocked",
+    f"no {MeshPath.DATAGRAMS_IN.value}": "UDP from it blocked",
+    f"no {MeshPath.STREAM.value}": "TCP blocked",
 }
 
 
@@ -152,7 +152,7 @@ def state_of(member: MemberStatus) -> list[str]:
         remarks.append("failed check")
     if member.is_older:
         remarks.append("older release")
-    remarks += [f"no {way}" for way in member.closed]
+    remarks += [f"no {path}" for path in member.closed]
     return remarks
 
 

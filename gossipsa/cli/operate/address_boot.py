@@ -9,7 +9,7 @@ from contextlib import closing
 
 import trio
 
-from gossipsa.backends.addresses.backend import open_means
+from gossipsa.backends.addresses.backend import open_backend
 from gossipsa.backends.addresses.host import HostAddresses
 from gossipsa.daemon.addresses.filtered_link import check_unused
 from gossipsa.daemon.config import Configuration
@@ -21,7 +21,7 @@ from gossipsa.ikev2.liveness import (
     KEY_EXCHANGE_BYTES,
     NONCE_BYTES_MIN,
     encode_liveness_probe,
-    is_sign_of_life,
+    is_probe_response,
 )
 
 _PLAIN_PORT = 500
@@ -60,7 +60,7 @@ async def _uplink_problem(configuration: Configuration) -> str:
 
 
 async def _conflict(configuration: Configuration, address: IpAddress) -> str:
-    method = configuration.address_means
+    method = configuration.address_backend
     if method.by == "lan" and any(each.address == address for each in method.group):
         try:
             await check_unused(method.group_of(address).members[0])
@@ -73,13 +73,13 @@ async def _take(configuration: Configuration, address: IpAddress) -> None:
     assert configuration.xfrm is not None
     host = HostAddresses()
     try:
-        means = open_means(
-            configuration.address_means,
+        backend = open_backend(
+            configuration.address_backend,
             host,
             protocol=configuration.xfrm.routing_protocol,
             table=configuration.xfrm.routing_table,
         )
-        await means.take(address, _NO_EPOCH)
+        await backend.take(address, _NO_EPOCH)
     finally:
         host.close()
 
@@ -106,6 +106,6 @@ def _is_answered(address: IpAddress, port: int) -> bool:
                 # A timeout, or an immediate ICMP error.
                 time.sleep(max(0.0, _ANSWER_S - (time.monotonic() - started_s)))
                 continue
-            if is_sign_of_life(answer.removeprefix(marker), spi_i=spi):
+            if is_probe_response(answer.removeprefix(marker), spi_i=spi):
                 return True
     return False

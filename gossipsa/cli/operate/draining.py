@@ -238,14 +238,14 @@ def _say_what_has_not_arrived(status: GatewayStatus, timeout_s: float) -> str:
 
 def _say_who_remains(status: GatewayStatus, timeout_s: float) -> str:
     remotes = [client.remote for client in status.clients if client.role == "owner"]
-    immovable = f"\n{summarise(status.immovable)}" if status.immovable else ""
+    unprotected = f"\n{summarise(status.immovable)}" if status.immovable else ""
     more = ", ..." if len(remotes) > _REMAINING_NAMED_MAX else ""
     return (
         f"the drain is incomplete: no client has moved for {timeout_s:g} s. {status.name} still serves "
         f"{plural(status.owned, 'client')} ({', '.join(remotes[:_REMAINING_NAMED_MAX])}{more}).\n"
         "gossipsa keeps trying until you run `gossipsa undrain`. If you stop charon now, the remaining "
         "clients may have to reconnect; `gossipsa drain --reconnect` sends those that support it to another "
-        f"gateway. `gossipsa explain ADDRESS` shows why a client stays.{immovable}"
+        f"gateway. `gossipsa explain ADDRESS` shows why a client stays.{unprotected}"
     )
 
 

@@ -28,7 +28,7 @@ _PING_S = 0.5
 
 def floating_members(configuration: Configuration) -> list[Member]:
     """The members of all groups that a configuration names."""
-    groups = map(configuration.address_means.group_of, configuration.gateway.addresses.named)
+    groups = map(configuration.address_backend.group_of, configuration.gateway.addresses.named)
     return [member for each in groups for member in each.members]
 
 
@@ -37,7 +37,7 @@ class AddressChecks:
 
     def __init__(self, survey: HostSurvey, planned: Configuration, mesh: Mesh) -> None:
         self._survey, self._planned, self._mesh = survey, planned, mesh
-        self._is_lan = planned.address_means.by == "lan"
+        self._is_lan = planned.address_backend.by == "lan"
         self._members = floating_members(planned) if planned.xfrm else []
         self._configured = configured_addresses()
 

@@ -85,12 +85,12 @@ class AddressPlan:
         if not is_restarted:
             say(f"After the restart of gossipsa, delete {address} from this host.")
             return
-        means, after = before.address_means, load_configuration(before.file)
-        group = means.group_of(before.gateway.addresses.members(address)[0])
+        method, after = before.address_backend, load_configuration(before.file)
+        group = method.group_of(before.gateway.addresses.members(address)[0])
         gone = tuple(each for each in group.members if not is_moved(each.address, after))
         rest = AddressGroup(gone, group.routes if gone == group.members else ())
         release(
-            replace(before, address_means=replace(means, linked={}, nat={}, group=(rest,))), [rest.address]
+            replace(before, address_backend=replace(method, linked={}, nat={}, group=(rest,))), [rest.address]
         )
 
     def _require_unused(self, survey: HostSurvey, before: Configuration, after: Configuration) -> None:

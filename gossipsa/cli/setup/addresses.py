@@ -36,18 +36,18 @@ def with_keepalived(
     Args:
         asked: what the options, the invitation and gossipsa.toml say without keepalived.
     """
-    means, groups = asked.address_means, {each.address: each for each in translation.groups}
-    for first, known in means.groups.items():
+    method, groups = asked.address_backend, {each.address: each for each in translation.groups}
+    for first, known in method.groups.items():
         ours = groups.setdefault(first, known)
         here, there = ({each.address for each in group.members} for group in (ours, known))
-        if here != there and any(each.address == first for each in means.group):
+        if here != there and any(each.address == first for each in method.group):
             raise ConfigurationError(
                 f"keepalived and the mesh disagree on whether {', '.join(sorted(map(str, here ^ there)))} "
                 f"moves with {first}. Give keepalived the same addresses and sync groups on all gateways"
             )
         extra = (each for each in known.members if each.address not in here)
         groups[first] = ours._replace(members=(*ours.members, *extra))
-    if means.by != "lan":
+    if method.by != "lan":
         for first, (members, routes) in groups.items():
             groups[first] = AddressGroup(tuple(Member.bare(each.address) for each in members), routes)
     held = (
@@ -79,14 +79,14 @@ def with_keepalived(
 
 def without_address(options: SetupOptions, asked: Configuration, address: IpAddress) -> SetupOptions:
     """Remove one address. If it names a group, the next on its link does so from now on."""
-    service, means = asked.gateway.addresses, asked.address_means
-    if not service.can_hold(address) and not any(address in each for each in means.companions.values()):
+    service, method = asked.gateway.addresses, asked.address_backend
+    if not service.can_hold(address) and not any(address in each for each in method.companions.values()):
         raise ConfigurationError(
             f"--remove-address {address}: is not in {options.config}. See `gossipsa addresses`"
         )
-    heir = same_link(means.group_of(address))[1:2]
+    heir = same_link(method.group_of(address))[1:2]
     groups = []
-    for first, (members, routes) in means.groups.items():
+    for first, (members, routes) in method.groups.items():
         if first != address or heir:
             kept = sorted(
                 (each for each in members if each.address != address),
@@ -115,10 +115,10 @@ def without_address(options: SetupOptions, asked: Configuration, address: IpAddr
 
 def require_devices(configuration: Configuration) -> None:
     """Raises ConfigurationError if this host would have no device for an address or a route."""
-    means = configuration.address_means
-    if means.by != "lan" or configuration.xfrm is None:
+    method = configuration.address_backend
+    if method.by != "lan" or configuration.xfrm is None:
         return
-    for group in map(means.group_of, configuration.gateway.addresses.named):
+    for group in map(method.group_of, configuration.gateway.addresses.named):
         if obstacle := obstacle_of(group):
             raise ConfigurationError(
                 f"this host could not hold {obstacle}. Nothing was changed. Fix that, or name each address's "

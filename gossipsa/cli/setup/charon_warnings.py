@@ -73,9 +73,9 @@ def _obstacles(survey: HostSurvey, connection: ConfiguredConnection) -> Iterator
             (*path, "children", name) for name, each in connection.children.items() if not each.updown
         ]
         interfaces = (
-            values.get((*each, f"if_id_{way}"), "")
+            values.get((*each, f"if_id_{direction}"), "")
             for each in (path, *without_script)
-            for way in ("in", "out")
+            for direction in ("in", "out")
         )
         found = {
             "IKEv1": values.get((*path, "version")) == "1",

@@ -10,7 +10,7 @@ from contextlib import closing, suppress
 import trio
 
 from gossipsa.backends import services
-from gossipsa.backends.addresses.backend import open_means
+from gossipsa.backends.addresses.backend import open_backend
 from gossipsa.backends.addresses.groups import Member
 from gossipsa.backends.addresses.host import HostAddresses, is_floating
 from gossipsa.backends.kernel.host_addresses import read_host_addresses
@@ -78,9 +78,9 @@ def release(configuration: Configuration, addresses: Iterable[IpAddress]) -> Non
 
     async def leave(protocol: int, table: int) -> None:
         with closing(HostAddresses()) as host:
-            means = open_means(configuration.address_means, host, protocol=protocol, table=table)
+            backend = open_backend(configuration.address_backend, host, protocol=protocol, table=table)
             for address in addresses:
-                await means.leave(address)
+                await backend.leave(address)
 
     if (xfrm := configuration.xfrm) is not None:
         trio.run(leave, xfrm.routing_protocol, xfrm.routing_table)

@@ -98,7 +98,7 @@ def _shared_settings(configuration: Configuration) -> Iterator[Setting]:
     addresses = configuration.gateway.addresses
     if takes := dict.fromkeys((*addresses.takes, *map(ip_network, addresses.own))):
         yield "addresses", "takes", list(map(str, takes))
-    if groups := configuration.address_means.group:
+    if groups := configuration.address_backend.group:
         yield "addresses", "group", group_tables(groups)
     if is_routed(configuration) and configuration.track.routes:
         # They show that a gateway can announce the addresses. One without them would always look healthy.

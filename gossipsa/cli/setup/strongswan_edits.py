@@ -77,7 +77,7 @@ def accept_service_addresses(
     wanted = {
         each: first if first in accepted else None
         for first in configuration.gateway.addresses.named
-        for each in same_link(configuration.address_means.group_of(first))
+        for each in same_link(configuration.address_backend.group_of(first))
         if each not in accepted and (each == first or each in added)
     }
     for connection in survey.files.connections.values() if wanted else ():
@@ -106,11 +106,11 @@ def _shares_link(
     survey: HostSurvey, configuration: Configuration, bound: set[IpAddress], address: IpAddress
 ) -> bool:
     """False for a connection that the operator has confined to another link than a service address's."""
-    means, service = configuration.address_means, configuration.gateway.addresses
-    if means.by != "lan":
+    method, service = configuration.address_backend, configuration.gateway.addresses
+    if method.by != "lan":
         outer = {each.interface for each in survey.addresses if each.has_default_route}
         return any(service.can_hold(each) or device_of(Member.bare(each)) in outer for each in bound)
-    members = {each.address: each for first in service.named for each in means.group_of(first).members}
+    members = {each.address: each for first in service.named for each in method.group_of(first).members}
     devices = {device_of(members.get(each) or Member.bare(each)) for each in bound}
     return device_of(members[address]) in devices
 

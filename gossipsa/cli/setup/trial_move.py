@@ -130,15 +130,15 @@ class GroupMove:
         return held.holder == to or (to in held.takers and held.kept.get(to, 0) == held.clients)
 
     def _fault(self, holder: str) -> str | None:
-        seen, means = self._seen(), self._configuration.address_means
+        seen, method = self._seen(), self._configuration.address_backend
         if seen.holder != holder or seen.others:
             return f"it is on {' and '.join((seen.holder or 'no gateway', *seen.others))}"
         if holder in seen.incomplete or self._configuration.xfrm is None:
             return seen.incomplete.get(holder)
-        members, present = means.group_of(ip_address(self._address)).members, present_addresses()
+        members, present = method.group_of(ip_address(self._address)).members, present_addresses()
         if holder == self._own:
             return next((f"this host lacks {each}" for each in members if each.address not in present), None)
-        answered = answered_elsewhere(members, solicited_only=True) if means.by == "lan" else members
+        answered = answered_elsewhere(members, solicited_only=True) if method.by == "lan" else members
         return next(
             (f"{holder} does not answer for {each} on the LAN" for each in members if each not in answered),
             None,

@@ -32,7 +32,12 @@ from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.identifiers import IpAddress
 
 _MESH_STATE = (
-    *(state_files.TRUST_FILE, state_files.MEMBERS_FILE, state_files.GATEWAYS_FILE, state_files.CALLED_FILE),
+    *(
+        state_files.TRUST_FILE,
+        state_files.MEMBERS_FILE,
+        state_files.GATEWAYS_FILE,
+        state_files.REDIRECTED_OWNERS_FILE,
+    ),
     state_files.STOPPED_FILE,
     *(state_files.PINNED_FILE, state_files.IDENTITIES_FILE, state_files.DRAINED_FILE, STATE_FILE),
     *(gate.FILE_NAME, ledger_file.FILE_NAME, state_files.ENDED_FILE, state_files.SITES_FILE),
@@ -149,7 +154,7 @@ class Undo:
         elif self._owes_keepalived:
             yield _KEEPALIVED_WAITS
         if ours:
-            for group in map(ours.address_means.group_of, filter(self._stays, self._held())):
+            for group in map(ours.address_backend.group_of, filter(self._stays, self._held())):
                 yield (
                     f"warning: this host keeps {', '.join(map(str, (*group.members, *group.routes)))} "
                     "only until it reboots. Add what clients need to its network configuration."

@@ -19,7 +19,7 @@ _CLIENT_FILE = Path("/etc/gossipsa/client.toml")
 """Repeats `agent/settings.py`, because importing that module would load the configuration reader."""
 
 
-class HelperAbsentError(GossipsaError):
+class AgentAbsentError(GossipsaError):
     """The client agent is not running on this host."""
 
 
@@ -108,7 +108,7 @@ def _status(settings: ClientSettings, *, as_json: bool) -> None:
 
     report = read_report(settings.status_file, now_s=time.monotonic())
     if report is None:
-        raise HelperAbsentError(
+        raise AgentAbsentError(
             "the client agent is not running, so you may have to reconnect if your gateway fails. "
             "Start it with `sudo systemctl enable --now gossipsa-client`"
         )

@@ -20,6 +20,7 @@ class ServiceAddress:
         "claims",
         "doubted",
         "epoch",
+        "failbacks",
         "heard_ns",
         "heirs",
         "is_cut_off",
@@ -37,7 +38,6 @@ class ServiceAddress:
         "questions",
         "reason",
         "retry_ns",
-        "returns",
         "rival",
         "since_ns",
         "state",
@@ -94,7 +94,7 @@ class ServiceAddress:
         self.is_proven = False
         """True once it is known that clients' packets for the address that we hold arrive here."""
         self.is_pinned = False
-        self.returns = 0
+        self.failbacks = 0
         """How often we have failed the address back to its home gateway."""
 
     @property

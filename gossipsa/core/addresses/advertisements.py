@@ -81,8 +81,8 @@ class Advertisements(AddressComponent):
                 names = (name,)
             else:
                 continue
-            holders = tuple(holder for holder in map(self._peers.holder, names) if holder)
-            places.update(dict.fromkeys(self._settings.members(known.address), holders))
+            instances = tuple(instance for instance in map(self._peers.instance, names) if instance)
+            places.update(dict.fromkeys(self._settings.members(known.address), instances))
         self._copies.place_together(places)
 
     def next_deadline_ns(self) -> int | None:
@@ -134,7 +134,7 @@ class Advertisements(AddressComponent):
                 epoch=known.epoch,
                 reason=known.reason,
                 held_s=(now_ns - known.since_ns) // _S,
-                takers=self._standbys.tell(known.address)[: _NAMES_MAX // len(held)],
+                standbys=self._standbys.tell(known.address)[: _NAMES_MAX // len(held)],
                 pinned=known.is_pinned,
                 used=_may_have_clients(known, now_ns) or self._clients.is_used(known.address),
                 probing=self._reachability.told(known, now_ns),

@@ -40,14 +40,14 @@ class Election(AddressComponent):
         shared: AddressDependencies,
         *,
         news: Advertisements,
-        turns: AddressPriority,
+        priority: AddressPriority,
         timers: Timers[IpAddress],
         can_take: Callable[[ServiceAddress], bool],
         fire: Callable[[ServiceAddress, AddressEvent, int], None],
     ) -> None:
         super().__init__(shared)
         self._news = news
-        self._priority = turns
+        self._priority = priority
         self._timers = timers
         self._can_take = can_take
         self._fire = fire
@@ -183,10 +183,10 @@ class Election(AddressComponent):
         known.epoch = Epoch.above(known.highest.counter, self._me.boot)
         is_home = known.doubted == self._me.gateway and known.address in self._settings.own
         known.reason = HoldReason.HOME if is_home else HoldReason.TAKEN
-        others = self.other_takers(known)
+        others = self.other_standbys(known)
         if len(others) > _WITNESSES:
             # The first standbys have the copies, and must be able to object.
-            others.sort(key=[*self._priority.takers_of(known), *others].index)
+            others.sort(key=[*self._priority.standbys_of(known), *others].index)
         known.asked = dict.fromkeys(others[:_WITNESSES])
         known.is_silent = False
         question = AskForAddress(address=known.address, epoch=known.epoch, holder=known.doubted)
@@ -282,7 +282,7 @@ class Election(AddressComponent):
             if not known.asked and (known.is_silent or self._needs_only_consent(known, now_ns)):
                 self._fire(known, AddressEvent.GRANTED, now_ns)
 
-    def other_takers(self, known: ServiceAddress) -> list[GatewayName]:
+    def other_standbys(self, known: ServiceAddress) -> list[GatewayName]:
         """The address's live standbys, except this gateway and the suspected holder."""
         others = self._standbys.able(known.address)
         return [name for name in others if name != known.doubted and self._peers.is_live(name)]

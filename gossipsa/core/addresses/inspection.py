@@ -91,7 +91,7 @@ class AddressInspection(AddressComponent):
             others=tuple(name for name in others if name != holder),
             since_s=claim.held_s + (now_ns - known.heard_ns[holder]) // _S,
             reason=claim.reason.name.lower(),
-            takers=claim.takers,
+            takers=claim.standbys,
             pinned=claim.pinned,
             state=known.state.value,
         )

@@ -23,7 +23,7 @@ class AddressDependencies(msgspec.Struct, frozen=True, kw_only=True):
     known: AddressTable
     peers: Members
     """The other gateways."""
-    takers: Standbys
+    standbys: Standbys
     """Which addresses the other gateways can hold."""
     clients: AddressClients
     moves: Moves
@@ -41,7 +41,7 @@ class AddressComponent:
         self._takeover = shared.settings.takeover
         self._known = shared.known
         self._peers = shared.peers
-        self._standbys = shared.takers
+        self._standbys = shared.standbys
         self._clients = shared.clients
         self._moves = shared.moves
         self._outbox = shared.outbox

@@ -22,7 +22,7 @@ from gossipsa.ikev2.liveness import (
     KEY_EXCHANGE_BYTES,
     NONCE_BYTES_MIN,
     encode_liveness_probe,
-    is_sign_of_life,
+    is_probe_response,
 )
 from gossipsa.ipsec.security_association import IkeSpis
 
@@ -43,7 +43,7 @@ _LISTEN_UPDATE_INTERVAL_NS = 100 * _MS
 _LISTEN_NS = 60_000 * _MS
 """How long to listen after the last probe. A client that is silent for this long is gone."""
 
-Way = tuple[Endpoint, Endpoint]
+ClientPath = tuple[Endpoint, Endpoint]
 """A path: our endpoint and the client's."""
 
 
@@ -86,8 +86,8 @@ class PathProbes:
         self._entropy = entropy
         self._moves = moves
         self._sought: dict[IpAddress, list[int]] = {}
-        self._tests: dict[Way, _Test] = {}
-        self._opened_ns: dict[Way, int] = {}
+        self._tests: dict[ClientPath, _Test] = {}
+        self._opened_ns: dict[ClientPath, int] = {}
         self._last_opened_ns: dict[IpAddress, int] = {}
         """By service address, when a path from it last opened."""
         self._callable: dict[IkeSpis, None] = {}
@@ -100,7 +100,7 @@ class PathProbes:
         """Set the current time."""
         self._now_ns = now_ns
 
-    def stood_still(self) -> None:
+    def stalled(self) -> None:
         """Distrust the packets from before and during a stall. The address may have moved."""
         self._stale_until_ns = self._now_ns + _BACKLOG_NS
         self._opened_ns.clear()
@@ -161,7 +161,7 @@ class PathProbes:
                 self._opened_ns[path] = self._last_opened_ns[destination.address] = self._now_ns
             return
         # A response counts only if it answers our probe. Any request from the client counts.
-        if header.is_response and not is_sign_of_life(data, spi_i=test.spi):
+        if header.is_response and not is_probe_response(data, spi_i=test.spi):
             return
         self._open(path, test)
 
@@ -172,7 +172,7 @@ class PathProbes:
         if test is not None and self._now_ns >= self._stale_until_ns:
             self._open(path, test)
 
-    def _open(self, path: Way, test: _Test) -> None:
+    def _open(self, path: ClientPath, test: _Test) -> None:
         del self._tests[path]
         if test.awaited_ns is not None:
             self._listen_changed[path[0].address] = None

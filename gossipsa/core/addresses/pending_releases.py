@@ -64,10 +64,10 @@ class PendingReleases(AddressComponent):
     def let_go(self, owned: OwnedRecord, *, now_ns: int) -> None:
         """Schedule reminders to the replicas of a client that is about to be released."""
         version = RecordVersion.of(owned.record)
-        for holder in owned.copies:
-            if holder.gateway not in self._released:
-                self._released[holder.gateway] = _Released()
-            released = self._released[holder.gateway]
+        for replica in owned.copies:
+            if replica.gateway not in self._released:
+                self._released[replica.gateway] = _Released()
+            released = self._released[replica.gateway]
             released.versions[version.client] = version
             released.due_ns, released.end_ns = now_ns + _REMIND_NS, now_ns + self._takeover.hold_ns
 

@@ -39,12 +39,12 @@ class AddressPlaces(AddressComponent):
         self,
         shared: AddressDependencies,
         *,
-        turns: AddressPriority,
+        priority: AddressPriority,
         can_take: Callable[[ServiceAddress], bool],
         entropy: Callable[[int], bytes],
     ) -> None:
         super().__init__(shared)
-        self._priority = turns
+        self._priority = priority
         self._can_take = can_take
         self._now_ns = 0
         self._unheard_until_ns: dict[GatewayName, int] = {}
@@ -143,7 +143,7 @@ class AddressPlaces(AddressComponent):
     def has_missing_standby(self, address: IpAddress) -> bool:
         """True if a gateway may hold the address unnoticed: it is suspected, dead, or only just back."""
         peers, unheard = self._peers, self._unheard_until_ns
-        known = (name for name in self._standbys.able(address) if peers.holder(name) is not None)
+        known = (name for name in self._standbys.able(address) if peers.instance(name) is not None)
         return not all(
             (peers.is_alive(name) and self._now_ns >= unheard.get(name, 0)) or peers.has_left(name)
             for name in known
@@ -196,7 +196,7 @@ class AddressPlaces(AddressComponent):
         known = self._known.get(address)
         if known is None or self.is_served_here(address):
             return False
-        others = (known.rival, *known.claims, *self._priority.takers_of(known))
+        others = (known.rival, *known.claims, *self._priority.standbys_of(known))
         return any(name and name != self._me.gateway and self._peers.is_live(name) for name in others)
 
     def other_holder(self, address: IpAddress) -> GatewayInstance | None:

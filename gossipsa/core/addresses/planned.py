@@ -9,7 +9,7 @@ from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.model.members import drops_traffic
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 
-_RETURNS_COUNTED_MAX = 6
+_FAILBACKS_COUNTED_MAX = 6
 """Each failback doubles the time for which the home gateway must be healthy, up to this many times."""
 _LOST_NS = 5_000_000_000
 """How long an address may follow lost clients. After that, their replicas start to redirect them."""
@@ -34,7 +34,7 @@ class PlannedPasses(AddressComponent):
 
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
         self._alive_since_ns[name] = now_ns
-        if (instance := self._peers.holder(name)) != self._joined.get(name, (None, 0))[0]:
+        if (instance := self._peers.instance(name)) != self._joined.get(name, (None, 0))[0]:
             self._joined[name] = instance, now_ns + _JOINING_NS
 
     def gateway_lost(self, name: GatewayName) -> None:
@@ -95,7 +95,7 @@ class PlannedPasses(AddressComponent):
         is_unfit = self._peers.faults(home) or self._standbys.groups.obstacle(home, known.address)
         if (is_unfit or drops_traffic(self._peers, home)) and home in self._alive_since_ns:
             self._alive_since_ns[home] = now_ns
-        wait_ns = self._takeover.return_after_ns << min(known.returns, _RETURNS_COUNTED_MAX)
+        wait_ns = self._takeover.return_after_ns << min(known.failbacks, _FAILBACKS_COUNTED_MAX)
         well_since_ns = self._alive_since_ns.get(home)
         is_well = well_since_ns is not None and now_ns - well_since_ns >= wait_ns
         is_able = is_well and self._peers.takes_clients(home) and self._could_serve_all(known, home, now_ns)

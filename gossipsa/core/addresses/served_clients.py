@@ -26,7 +26,7 @@ class Copies(Protocol):
     def owned_at(self, address: IpAddress) -> Iterator[OwnedRecord]:
         """The records of our clients that are connected to an address."""
 
-    def place_together(self, takers: Mapping[IpAddress, tuple[GatewayInstance, ...]]) -> None:
+    def place_together(self, standbys: Mapping[IpAddress, tuple[GatewayInstance, ...]]) -> None:
         """Place the first copies of each address's clients on its standbys, in priority order."""
 
     def is_released(self, client: ClientId) -> bool:
@@ -73,15 +73,15 @@ class AddressClients:
 
     def has_copies(self, address: IpAddress, name: GatewayName) -> bool:
         """True if a gateway could take all clients of an address now."""
-        holder = self._peers.holder(name)
-        if holder is None:
+        instance = self._peers.instance(name)
+        if instance is None:
             return not self.has_any(address)
-        return all(owned.could_be_taken_by(holder) for owned in self._owned_at(address))
+        return all(owned.could_be_taken_by(instance) for owned in self._owned_at(address))
 
     def has_unchecked(self, address: IpAddress, name: GatewayName) -> bool:
         """True if a gateway has yet to check a copy, as it does once its IKE daemon has started."""
-        holder = self._peers.holder(name)
-        copies = (owned.copies.get(holder) for owned in self._owned_at(address) if holder)
+        instance = self._peers.instance(name)
+        copies = (owned.copies.get(instance) for owned in self._owned_at(address) if instance)
         return any(copy is not None and copy.is_unchecked for copy in copies)
 
     def awaits_keys(self, address: IpAddress) -> bool:
@@ -94,9 +94,9 @@ class AddressClients:
 
         No further copies of those can be made until they have an owner.
         """
-        holder = self._peers.holder(name)
+        instance = self._peers.instance(name)
         return all(
-            holder in replicas for at, replicas, _ in self._moves.awaited() if at in self._members(address)
+            instance in replicas for at, replicas, _ in self._moves.awaited() if at in self._members(address)
         )
 
     def is_released(self, client: ClientId) -> bool:

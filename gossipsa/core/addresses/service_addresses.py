@@ -126,7 +126,7 @@ class ServiceAddresses(AddressComponent):
             settings=settings,
             known=AddressTable(settings.addresses),
             peers=peers,
-            takers=Standbys(peers=peers, settings=settings.replication, addresses=settings.addresses),
+            standbys=Standbys(peers=peers, settings=settings.replication, addresses=settings.addresses),
             clients=AddressClients(copies, moves=moves, peers=peers, settings=settings.addresses),
             moves=moves,
             outbox=outbox,
@@ -138,7 +138,7 @@ class ServiceAddresses(AddressComponent):
         self.failed_moves = FailedMoves(shared)
         self.reachability = Reachability(shared)
         self._inspection = AddressInspection(shared, self.reachability)
-        self.places = AddressPlaces(shared, turns=self._priority, can_take=self._can_take, entropy=entropy)
+        self.places = AddressPlaces(shared, priority=self._priority, can_take=self._can_take, entropy=entropy)
         self.paths = self.places.paths
         self._ranks = RouteRanks(shared, places=self.places)
         self._news = Advertisements(shared, copies=copies, paths=self.paths, reachability=self.reachability)
@@ -147,7 +147,7 @@ class ServiceAddresses(AddressComponent):
         self._election = Election(
             shared,
             news=self._news,
-            turns=self._priority,
+            priority=self._priority,
             timers=self._timers,
             can_take=self._can_take,
             fire=self._fire,
@@ -243,7 +243,7 @@ class ServiceAddresses(AddressComponent):
         """Begin the first run after a stall, during which other gateways may have taken the addresses."""
         self.advance(now_ns)
         # mark: packets-from-a-stall-ignored
-        self.paths.stood_still()
+        self.paths.stalled()
 
     def ike_daemon_changed(self, *, has_clients: bool = False) -> None:
         """Handle a start or stop of the IKE daemon.
@@ -261,7 +261,7 @@ class ServiceAddresses(AddressComponent):
         address = self._known.first(address)
         known = self._known.meet(address) if address in self._settings.own else self._known.get(address)
         if known is not None and now_ns >= self._settled_ns:
-            known.lost_ns, known.keepers = now_ns, tuple(holder.gateway for holder in replicas)
+            known.lost_ns, known.keepers = now_ns, tuple(replica.gateway for replica in replicas)
             self._review_ns = now_ns
 
     def drain(self, *, draining: bool) -> None:
@@ -522,7 +522,7 @@ class ServiceAddresses(AddressComponent):
 
     def _freeze(self, known: ServiceAddress, to: GatewayName, now_ns: int) -> bool:
         """Stop the clients of all addresses of a group. Return True once they can move."""
-        if self._freezes is None or (target := self._peers.holder(to)) is None:
+        if self._freezes is None or (target := self._peers.instance(to)) is None:
             return True
         members, planned_ns = self.members(known.address), known.planned_ns
         if planned_ns is not None and self._freezes.awaits_retransmission(members, planned_ns, now_ns):
@@ -539,7 +539,7 @@ class ServiceAddresses(AddressComponent):
         # A drained gateway still takes back an address until a standby serves it and its clients.
         is_willing = not self._is_draining or known.is_cut_off or known.passed_to is not None
         # A holder that died before it heard of the drain had counted its clients as protected.
-        is_willing |= not self._is_faulty and self._me.gateway in self._priority.takers_of(known)
+        is_willing |= not self._is_faulty and self._me.gateway in self._priority.standbys_of(known)
         return (is_willing or self.failed_moves.has_group_departures(known.address)) and self._can_serve(
             known
         )
@@ -605,7 +605,7 @@ class ServiceAddresses(AddressComponent):
                     self._unpin(known)
                 self._news.changed()
                 is_passed = event is AddressEvent.PASSED
-                target = self._peers.holder(known.passed_to) if is_passed and known.passed_to else None
+                target = self._peers.instance(known.passed_to) if is_passed and known.passed_to else None
                 for each in self.members(known.address):
                     self.paths.address_left(each)
                     if self._freezes is not None:
@@ -638,7 +638,7 @@ class ServiceAddresses(AddressComponent):
             known.keepers = ()
         former = known.doubted if known.doubted != self._me.gateway else None
         self._outbox.report("address-held", gateway=former, detail=f"{known.address}: {_WHY[known.reason]}")
-        loser = self._peers.holder(name) if (name := former or known.passed_to) is not None else None
+        loser = self._peers.instance(name) if (name := former or known.passed_to) is not None else None
         if loser is not None:
             # mark: address-regained-after-conflict
             self._regained[known.address] = loser
@@ -652,7 +652,7 @@ class ServiceAddresses(AddressComponent):
         wait_ns = _TAKING_NS
         if event is AddressEvent.FAILED:
             known.retry_ns = now_ns + _RETRY_NS
-            is_anothers_turn = known.holder is not None and self._election.other_takers(known)
+            is_anothers_turn = known.holder is not None and self._election.other_standbys(known)
             # mark: unheld-address-retried
             wait_ns = _FAILED_NS if is_anothers_turn else _RETRY_NS
         elif (
@@ -695,7 +695,7 @@ class ServiceAddresses(AddressComponent):
             # The announcement failed, so the address may still be routed to its former holder.
             self._timers.set(known.address, now_ns + _RETRY_NS)
         elif known.state is AddressState.TAKING:
-            for name in self._election.other_takers(known):
+            for name in self._election.other_standbys(known):
                 self._outbox.send(name, GiveUpAddress(address=known.address, epoch=known.epoch))
             self._pending_releases.begin(known.address, now_ns=now_ns)
             self._fire(known, AddressEvent.FAILED, now_ns)
@@ -724,7 +724,7 @@ class ServiceAddresses(AddressComponent):
             for each in self.members(known.address):
                 self.paths.address_came(each)
         elif not any(map(self._peers.is_live, known.claims)):
-            known.left_ns, known.heirs = now_ns, left.takers
+            known.left_ns, known.heirs = now_ns, left.standbys
 
     def _handle_give_up(self, sender: GatewayInstance, known: ServiceAddress, now_ns: int) -> None:
         if known.state is AddressState.HELD:
@@ -855,7 +855,7 @@ class ServiceAddresses(AddressComponent):
         elif to is None:
             to = self._planned.home(known, now_ns)
             to = None if to is None or self.reachability.may_fail_at(known, to) else to
-            known.returns += to is not None
+            known.failbacks += to is not None
             to = to or self._planned.better_holder(known, now_ns)
         if to is not None:
             if move is not ProbedMove.NONE:

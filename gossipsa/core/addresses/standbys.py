@@ -18,7 +18,7 @@ from functools import partial
 from ipaddress import ip_network
 
 from gossipsa.core.addresses.group_reports import GroupReports
-from gossipsa.core.model.address_messages import TAKERS_MAX, AddressNetwork, TellAddresses
+from gossipsa.core.model.address_messages import STANDBYS_MAX, AddressNetwork, TellAddresses
 from gossipsa.core.model.members import Members, drops_traffic, path_delay_ns
 from gossipsa.core.model.settings import AddressSettings, ReplicationSettings
 from gossipsa.core.replication.distance import Distances
@@ -32,7 +32,7 @@ class Standbys:
         self._addresses = addresses
         self.groups = GroupReports(self._addresses)
         self._peers = peers
-        self._copies = min(settings.replicas, TAKERS_MAX)
+        self._copies = min(settings.replicas, STANDBYS_MAX)
         # The membership of a released driver has no labels.
         self._distances = Distances(hysteresis_percent=settings.hysteresis_percent)
         self._distances_ns: dict[GatewayName, int] = {}
@@ -94,7 +94,7 @@ class Standbys:
         def drops(name: GatewayName) -> bool:
             return drops_traffic(self._peers, name) or name in self.unreached.get(address, ())
 
-        return tuple(name for part in parts for name in sorted(part, key=drops))[:TAKERS_MAX]
+        return tuple(name for part in parts for name in sorted(part, key=drops))[:STANDBYS_MAX]
 
     def _turns(self, address: IpAddress) -> dict[GatewayName, int]:
         """Rotate each set of equally near standbys by the address's position among those of its home.

@@ -47,7 +47,7 @@ class Clients:
         outbox: Outbox,
         random: Random,
         entropy: Callable[[int], bytes],
-        called_owners: tuple[GatewayInstance, ...],
+        redirected_owners: tuple[GatewayInstance, ...],
     ) -> None:
         self.final_releases = 0
         """How often `release_silent` has been called."""
@@ -60,7 +60,7 @@ class Clients:
             outbox=outbox,
             random=random,
             entropy=entropy,
-            called_owners=called_owners,
+            redirected_owners=redirected_owners,
         )
         self._scheduler = schedule_parts(parts)
         self._inputs = InputRouter(parts)
@@ -99,7 +99,7 @@ class Clients:
     @property
     def moving(self) -> int:
         """The number of own clients in a planned move, or queued for one."""
-        return len(self._parts.handovers)
+        return len(self._parts.switchovers)
 
     def is_unconfirmed(self, client: ClientId) -> bool:
         """True for a former client that no other gateway's IKE daemon is known to have."""
@@ -119,7 +119,7 @@ class Clients:
 
     def failed_takeovers(self) -> list[ClientId]:
         """Return the clients whose takeover has failed at least once, and is being retried."""
-        takeovers = self._parts.cases.takeovers()
+        takeovers = self._parts.contexts.takeovers()
         return [context.client for context in takeovers if context.attempt.has_failed]
 
     def sleepers(self) -> dict[ClientId, State]:
@@ -161,9 +161,9 @@ class Clients:
         self._parts.stalled_deletions.resume(now_ns)
         self._parts.unserved_clients.exchanges.resume(now_ns)
 
-    def stood_still(self, late_ns: int) -> None:
+    def stalled(self, late_ns: int) -> None:
         """Give other gateways more time to answer, because the event loop stalled for `late_ns`."""
-        self._parts.adoption.stood_still(late_ns)
+        self._parts.adoption.stalled(late_ns)
 
     def handle(self, event: inputs.Input, *, now_ns: int) -> None:
         """Handle an input about clients from the IKE daemon, the kernel or the operator."""
@@ -178,7 +178,7 @@ class Clients:
         self._is_draining = draining
         self._parts.service_addresses.drain(draining=draining)
         if draining:
-            self._parts.handovers.forget_failures(now_ns=now_ns)
+            self._parts.switchovers.forget_failures(now_ns=now_ns)
         self._parts.planned_moves.drain(draining=draining, now_ns=now_ns)
 
     def prepare_stop(self, *, is_stopping: bool, now_ns: int) -> None:
@@ -196,7 +196,7 @@ class Clients:
         self._parts.service_addresses.evacuate(is_faulty=is_faulty)
         self._parts.freezes.is_urgent = is_faulty
 
-    def reconnect_unmovable(self, *, is_wanted: bool) -> None:
+    def reconnect_unprotected(self, *, is_wanted: bool) -> None:
         """Choose whether a drain tells the clients that it cannot move to reconnect."""
         self._parts.planned_moves.reconnects = is_wanted
 
@@ -207,13 +207,13 @@ class Clients:
         self._parts.departures.end_all()
         self._parts.lane_sharing.leave()
 
-    def drop_kept(self, *, now_ns: int) -> None:
+    def drop_copies(self, *, now_ns: int) -> None:
         """Drop all copies: this gateway may no longer take over other gateways' clients."""
         # This gateway is out of the mesh, so these drops say nothing about the clients.
         on_drop, self.store.on_drop = self.store.on_drop, None
         self._parts.departures.end_all()
-        self._parts.kept_records.drop_all(now_ns=now_ns)
-        self._parts.tickets.resume_nobody()
+        self._parts.stored_copies.drop_all(now_ns=now_ns)
+        self._parts.tickets.stop_resuming()
         self.store.on_drop = on_drop
 
     # Membership changes: `Membership` says what each means.

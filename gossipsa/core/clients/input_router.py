@@ -89,13 +89,13 @@ class InputRouter:
             case PinholeKeepaliveReceived():
                 self._keepalive_received(event, now_ns)
             case HeardOfTicket(datagram=datagram):
-                brought = parts.tickets.handle(event, now_ns=now_ns)
-                if brought is not None:
-                    parts.eligibility.kept((brought,))
+                from_ticket = parts.tickets.handle(event, now_ns=now_ns)
+                if from_ticket is not None:
+                    parts.eligibility.copies_stored((from_ticket,))
                 if parts.store.of_ike_sa(datagram.about.spis) is not None:
                     # Any datagram from a client agent also opens a NAT pinhole.
                     keepalive = PinholeKeepaliveReceived(
-                        source=event.source, destination=event.destination, knock=datagram.about
+                        source=event.source, destination=event.destination, keepalive=datagram.about
                     )
                     self._keepalive_received(keepalive, now_ns)
             case inputs.IkeProbeAnswered(gateway=gateway, address=address):
@@ -111,7 +111,7 @@ class InputRouter:
                 parts.coordinator.installed(client, epoch, now_ns=now_ns)
             case inputs.ClientActivated(client=client, epoch=epoch):
                 parts.coordinator.activated(client, epoch, now_ns=now_ns)
-                if (ours := parts.cases.ours(client)) is not None:
+                if (ours := parts.contexts.ours(client)) is not None:
                     parts.used_message_ids.skipped(ours, is_applied=True, now_ns=now_ns)
                 parts.notifications.client_activated(client, now_ns)
                 if event.is_kernel_only:
@@ -131,19 +131,19 @@ class InputRouter:
             case inputs.ClientImported(client=client):
                 parts.outbox.report("client-imported", client=client)
                 parts.imports.imported(client)
-                if (ours := parts.cases.ours(client)) is not None:
+                if (ours := parts.contexts.ours(client)) is not None:
                     parts.imported(ours, now_ns)
                     parts.rekeys.replace_keys(ours, now_ns=now_ns)
             case inputs.ClientNotImported(client=client, reason=reason):
                 parts.outbox.report("client-not-imported", client=client, detail=reason)
-                if (ours := parts.cases.ours(client)) is not None:
+                if (ours := parts.contexts.ours(client)) is not None:
                     parts.imports.failed(ours, reason, is_retried=event.is_retried, now_ns=now_ns)
             case inputs.NumbersSpent(client=client, outbound_spi=outbound_spi):
-                if (ours := parts.cases.ours(client)) is not None:
+                if (ours := parts.contexts.ours(client)) is not None:
                     parts.ceilings.numbers_spent(ours, outbound_spi, now_ns=now_ns)
             case inputs.ClientLeftPassive(client=client):
                 parts.imports.imported(client)
-                if (ours := parts.cases.ours(client)) is not None:
+                if (ours := parts.contexts.ours(client)) is not None:
                     parts.activation_retries.failed(ours, now_ns=now_ns)
             case inputs.ClientRemoved(client=client, epoch=epoch, counters=counters):
                 parts.removals.removed(client, counters)
@@ -153,21 +153,21 @@ class InputRouter:
                 parts.departures.removed(client, counters)
                 parts.coordinator.removed(client, epoch, counters, now_ns=now_ns)
             case inputs.RouteInherited(client=client, generation=generation):
-                if (ours := parts.cases.ours(client)) is not None:
+                if (ours := parts.contexts.ours(client)) is not None:
                     parts.connections.route_generations.raise_to(ours, generation)
             case inputs.ClientRestored(client=client):
                 # mark: client-restored
                 parts.outbox.report("client-restored", client=client)
                 parts.imports.imported(client)
-                if (ours := parts.cases.ours(client)) is not None:
+                if (ours := parts.contexts.ours(client)) is not None:
                     parts.imported(ours, now_ns)
                 parts.notifications.client_activated(client, now_ns)
             case inputs.ClientLost(client=client, epoch=epoch, reason=reason):
                 parts.outbox.report("client-lost", client=client, detail=reason)
-                if (ours := parts.cases.ours(client)) is not None and ours.record.epoch == epoch:
+                if (ours := parts.contexts.ours(client)) is not None and ours.record.epoch == epoch:
                     parts.imports.failed(ours, reason, is_retried=event.is_retried, now_ns=now_ns)
             case inputs.ClientFailed(client=client) if UNINTERRUPTIBLE in event.reason:
-                ours = parts.cases.ours(client)
+                ours = parts.contexts.ours(client)
                 if ours is not None and parts.used_message_ids.skip_declined(ours, now_ns=now_ns):
                     parts.quiet_clients.abort_ike_rekey(ours, now_ns)
             case inputs.ClientFailed(client=client, epoch=epoch, reason=reason):
@@ -180,7 +180,7 @@ class InputRouter:
                 if event.counters:
                     # mark: counters-kept-after-failed-install
                     parts.store.received_here(client, event.counters)
-                if (ours := parts.cases.ours(client)) is not None:
+                if (ours := parts.contexts.ours(client)) is not None:
                     parts.used_message_ids.skipped(ours, is_applied=False, now_ns=now_ns)
                 if ours is not None and (ours.state is State.ACTIVATING or ours.installed.passive):
                     parts.activation_retries.failed(ours, now_ns=now_ns)
@@ -234,14 +234,14 @@ class InputRouter:
                 parts.planned_moves.wish(event, now_ns=now_ns)
             case inputs.AddressesFound(translated=translated):
                 if parts.advertised_addresses.translate_to(translated):
-                    parts.eligibility.means_changed()
+                    parts.eligibility.capabilities_changed()
             case inputs.HostAddressesListed(addresses=on_host):
                 if parts.advertised_addresses.host_has(on_host):
-                    parts.eligibility.means_changed()
+                    parts.eligibility.capabilities_changed()
             case inputs.Observed(report=report):
                 parts.outbox.do(report)
             case inputs.CapabilitiesChanged():
-                parts.eligibility.means_changed()
+                parts.eligibility.capabilities_changed()
             case inputs.PacketLimitReached():
                 parts.ceilings.packet_limit_reached(event, now_ns=now_ns)
             case _:
@@ -250,7 +250,7 @@ class InputRouter:
     def _changed(self, event: inputs.ClientChanged, now_ns: int) -> None:
         parts, client, state = self._parts, event.client, event.state
         is_new, is_late = client not in parts.replicator, parts.ike_daemon.may_report_late(now_ns)
-        if (ours := parts.cases.ours(client)) is not None:
+        if (ours := parts.contexts.ours(client)) is not None:
             parts.freezes.exchanges.reported(ours.ike_sa, state.ike_sa, now_ns=now_ns, is_late=is_late)
         was_presumed = ours is not None and ours.owned.is_presumed
         before = None if ours is None else ours.record
@@ -259,15 +259,15 @@ class InputRouter:
         if is_new:
             parts.newcomers.connected(client, now_ns=now_ns)
             parts.freezes.exchanges.connected(state.ike_sa, now_ns=now_ns)
-        if (ours := parts.cases.ours(client)) is not None:
+        if (ours := parts.contexts.ours(client)) is not None:
             parts.unserved_clients.changed(ours, before, now_ns)
             parts.ages.changed(ours, before, None if is_late else now_ns)
             parts.lifetimes.changed(ours, before, now_ns)
             if is_new:
                 parts.message_id_sync.found(ours, now_ns=now_ns)
                 parts.reconnections.connected(ours.record)
-                for redirector in parts.adoption.callers_of(ours, now_ns=now_ns):
-                    # mark: found-client-reclaimed
+                for redirector in parts.adoption.redirectors_of(ours, now_ns=now_ns):
+                    # mark: adopted-client-reclaimed
                     parts.reclaim.left_to_us(client, redirector, now_ns=now_ns)
             parts.message_id_sync.changed(ours, now_ns=now_ns)
             if state.lacks_keys:
@@ -278,13 +278,13 @@ class InputRouter:
     def _check_answered(self, event: CheckAnswered, now_ns: int) -> None:
         """Send the response to a liveness check, and update the record as if the IKE daemon had sent it."""
         parts, header = self._parts, peek_header(event.response)
-        ours = parts.cases.ours(event.client)
+        ours = parts.contexts.ours(event.client)
         if ours is None or ours.ike_sa.spis != IkeSpis(header.spi_i, header.spi_r):
             return
         ike_sa = ours.ike_sa
         parts.outbox.do(SendIke(source=ike_sa.local, destination=ike_sa.remote, data=event.response))
         # The check may have arrived before the commit.
-        ours.whereabouts.asked_ns = now_ns
+        ours.evidence.asked_ns = now_ns
         state = ours.record.state.with_message_ids(
             initiator=ike_sa.message_id_initiator,
             responder=max(ike_sa.message_id_responder, header.message_id + 1),
@@ -319,7 +319,7 @@ class InputRouter:
         """Handle the deletions that were held back after a stall. A client that is alive is released."""
         parts = self._parts
         for event, is_alive in parts.stalled_deletions.take_due(now_ns=now_ns):
-            if is_alive and (ours := parts.cases.ours(event.client)) is not None:
+            if is_alive and (ours := parts.contexts.ours(event.client)) is not None:
                 parts.replicator.note_sent_by_others(ours.client, ceilings_after_takeover(ours.record))
                 parts.adoption.release(ours)
             else:
@@ -329,7 +329,7 @@ class InputRouter:
         parts = self._parts
         client = parts.pinholes.hear(event, now_ns=now_ns)
         if client is not None:
-            parts.takeovers.door_opened(client, event.source, now_ns=now_ns)
+            parts.takeovers.pinhole_opened(client, event.source, now_ns=now_ns)
 
     def _ike_received(self, event: inputs.IkeReceived, now_ns: int) -> None:
         """Pass on an IKE message. It matters only if its client is being moved, or should be."""
@@ -345,42 +345,42 @@ class InputRouter:
         to = event.destination.address
         for answered in parts.coordinator.ike_received(header, data, source, to=to, now_ns=now_ns):
             parts.notifications.client_committed(answered, now_ns)
-        if not header.is_response and parts.cases.has_takeovers:
+        if not header.is_response and parts.contexts.has_takeovers:
             # The request may just have started the test of its own path, which not every client answers.
             parts.service_addresses.paths.hear_packet(source=source, destination=event.destination)
-        case = parts.cases.ours(parts.replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r)))
-        if case is not None:
-            note_rekey(case, header, data)
-            was_presumed = case.owned.is_presumed
+        context = parts.contexts.ours(parts.replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r)))
+        if context is not None:
+            note_rekey(context, header, data)
+            was_presumed = context.owned.is_presumed
             if header.is_response:
-                parts.stalled_deletions.hear_response(case, header, data, now_ns)
+                parts.stalled_deletions.hear_response(context, header, data, now_ns)
             else:
-                parts.unserved_clients.hear_request(case, header, data, now_ns)
-                case.whereabouts.asked_ns = now_ns
-                parts.quiet_clients.hear_request(case, header, data)
-            if parts.used_message_ids.ike_received(case, header, data, now_ns=now_ns):
-                parts.reclaim.answered_late(case, now_ns=now_ns)
-            parts.reclaim.ike_received(case, data, now_ns=now_ns)
-            parts.message_id_sync.hear_from(case, header, data, source, now_ns=now_ns)
-            parts.message_id_sync.hear(case, header, data, now_ns=now_ns)
-            if case.has_question and not was_presumed:
-                parts.quiet_clients.found_ahead(case, now_ns)
-            parts.awaited_keys.ike_received(case, header, data, now_ns=now_ns)
-            if case.is_put_off and case.remote == case.ike_sa.remote:
+                parts.unserved_clients.hear_request(context, header, data, now_ns)
+                context.evidence.asked_ns = now_ns
+                parts.quiet_clients.hear_request(context, header, data)
+            if parts.used_message_ids.ike_received(context, header, data, now_ns=now_ns):
+                parts.reclaim.answered_late(context, now_ns=now_ns)
+            parts.reclaim.ike_received(context, data, now_ns=now_ns)
+            parts.message_id_sync.hear_from(context, header, data, source, now_ns=now_ns)
+            parts.message_id_sync.hear(context, header, data, now_ns=now_ns)
+            if context.has_question and not was_presumed:
+                parts.quiet_clients.found_ahead(context, now_ns)
+            parts.awaited_keys.ike_received(context, header, data, now_ns=now_ns)
+            if context.is_put_off and context.remote == context.ike_sa.remote:
                 # A forged message only changes the order, so it is not worth a key derivation.
-                parts.confirmations.hurry(case)
-            elif was_presumed and is_authentic(data, case.ike_sa):
-                parts.conflicts.hear(case, now_ns=now_ns)
-                if not case.owned.is_presumed:
-                    case.note_heard_at(source)
-                    parts.quiet_clients.confirmed(case, now_ns)
+                parts.confirmations.hurry(context)
+            elif was_presumed and is_authentic(data, context.ike_sa):
+                parts.conflicts.hear(context, now_ns=now_ns)
+                if not context.owned.is_presumed:
+                    context.note_heard_at(source)
+                    parts.quiet_clients.confirmed(context, now_ns)
         parts.stray_clients.hear(header, data, source)
         parts.relays.ike_received(header, data, source, to)
         parts.last_resort.ike_received(header, data)
-        parts.farewells.ike_received(header, data, source)
+        parts.delete_requests.ike_received(header, data, source)
         parts.ended_sessions.ike_received(header, data, now_ns=now_ns)
         parts.freezes.exchanges.received(
-            header, event.destination.address, is_owned=case is not None, now_ns=now_ns
+            header, event.destination.address, is_owned=context is not None, now_ns=now_ns
         )
 
     def _settle_named_in(self, event: inputs.Input, now_ns: int) -> None:

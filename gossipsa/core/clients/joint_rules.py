@@ -39,7 +39,7 @@ class JointRules(FailoverComponent):
         *,
         adoption: Adoption,
         announcer: Announcer,
-        calls_back: Reclaim,
+        reclaim: Reclaim,
         ceilings: RaisedCeilings,
         connections: Connections,
         newcomers: Newcomers,
@@ -48,7 +48,7 @@ class JointRules(FailoverComponent):
         super().__init__(shared)
         self._adoption = adoption
         self._announcer = announcer
-        self._reclaim = calls_back
+        self._reclaim = reclaim
         self._ceilings = ceilings
         self._connections = connections
         self._newcomers = newcomers
@@ -59,34 +59,34 @@ class JointRules(FailoverComponent):
         for client in self._replicator.index.take_came():
             if (ours := self._contexts.ours(client)) is not None:
                 self._connections.look_at_peer(ours, now_ns=now_ns)  # J4
-        for case in self._contexts.take_changed():
-            is_stranded = case.state is State.RECALLING and self._is_address_elsewhere(case)
+        for context in self._contexts.take_changed():
+            is_stranded = context.state is State.RECLAIMING and self._is_address_elsewhere(context)
             # The client's response would not arrive here. But a rekey during a partition may be known only
             # here, so the address's holder needs the record first. `PendingReleases` limits that wait.
-            if is_stranded and self._advertised_addresses.is_copied_to_holder(case.owned):  # J7
+            if is_stranded and self._advertised_addresses.is_copied_to_holder(context.owned):  # J7
                 # mark: reclaimed-client-follows-address
-                self._adoption.lost(case.client, case.record.epoch)
-            self._adoption.release_if_lost(case)  # J1
-            self._ceilings.use_known(case, now_ns)  # J2
-            rival = case.whereabouts.to_ask
-            if rival is not None and case.in_takeover is None:  # J3
-                case.whereabouts.to_ask = None
-                self._reclaim.ask(case, rival, now_ns=now_ns)
-            if case.claims is not None and not self._is_of_copy(case.client, case.claims):
-                case.claims = None
-            self._contexts.close_if_over(case)  # J9
+                self._adoption.lost(context.client, context.record.epoch)
+            self._adoption.release_if_lost(context)  # J1
+            self._ceilings.use_known(context, now_ns)  # J2
+            rival = context.evidence.to_ask
+            if rival is not None and context.in_takeover is None:  # J3
+                context.evidence.to_ask = None
+                self._reclaim.ask(context, rival, now_ns=now_ns)
+            if context.claims is not None and not self._is_of_copy(context.client, context.claims):
+                context.claims = None
+            self._contexts.close_if_over(context)  # J9
 
     def before_copies(self, *, now_ns: int) -> None:
         """Apply J5 to J7, before changed records are sent to the replicas."""
-        for case in self._contexts.changed():
-            if (twin := case.take_twin()) is not None:  # J5
+        for context in self._contexts.changed():
+            if (twin := context.take_twin()) is not None:  # J5
                 self._end_twin(twin, now_ns)
         for client in self._replicator.take_succeeded():
             if (ours := self._contexts.ours(client)) is not None:
                 self._announcer.tell_former(client)  # J6
-                # mark: found-client-announced
+                # mark: adopted-client-announced
                 self._newcomers.came(client)
-                # mark: found-client-follows-address
+                # mark: adopted-client-follows-address
                 if self._is_address_elsewhere(ours):  # J7
                     self._adoption.lost(client, ours.record.epoch)
 
@@ -96,13 +96,13 @@ class JointRules(FailoverComponent):
             if (ours := self._contexts.ours(client)) is not None and not ours.is_contested:  # J8
                 self._rekeys.schedule(client, now_ns=now_ns)
 
-    def _is_address_elsewhere(self, case: ClientContext) -> bool:
-        return self._advertised_addresses.has_left(case.ike_sa.local.address)
+    def _is_address_elsewhere(self, context: ClientContext) -> bool:
+        return self._advertised_addresses.has_left(context.ike_sa.local.address)
 
     def _end_twin(self, twin: ClientRecord, now_ns: int) -> None:
-        for case in self._connections.end_twin(twin, now_ns=now_ns):
+        for context in self._connections.end_twin(twin, now_ns=now_ns):
             self._reclaim.left_to_us(
-                case.client,
+                context.client,
                 GatewayInstance(twin.owner, twin.epoch.boot),
                 next_message_id=min(message_ids_for(twin, is_living=True) or (0,)),
                 now_ns=now_ns,
@@ -110,5 +110,5 @@ class JointRules(FailoverComponent):
 
     def _is_of_copy(self, client: ClientId, claims: OthersClaims) -> bool:
         """Return True if the claims are for the stored copy's epoch, and not for an earlier owner's."""
-        kept = self._store.peek(client)
-        return kept is not None and kept.epoch == claims.epoch
+        copy = self._store.peek(client)
+        return copy is not None and copy.epoch == claims.epoch

@@ -10,7 +10,7 @@ from gossipsa.core.model import flows
 from gossipsa.core.model import replication_messages as replication
 from gossipsa.core.model import ticket_messages as tickets
 from gossipsa.core.model.dates import TellClocks
-from gossipsa.core.model.ends import EndSessions, HandOverEnd
+from gossipsa.core.model.ends import DelegateDelete, EndSessions
 from gossipsa.core.model.final_states import AskForReleases, TellFinalStates
 from gossipsa.core.model.outbox import StateMessage
 from gossipsa.identifiers import ClientId, GatewayInstance
@@ -41,8 +41,8 @@ def route_message(
     match message:
         case EndSessions():
             parts.ended_sessions.hear(message, now_ns=now_ns)
-        case HandOverEnd():
-            parts.ended_sessions.hear_hand_over(message, now_ns=now_ns)
+        case DelegateDelete():
+            parts.ended_sessions.hear_delegated_delete(message, now_ns=now_ns)
         case TellFinalStates():
             parts.final_states.hear(sender, message, now_ns=now_ns)
         case TellClocks():
@@ -52,13 +52,13 @@ def route_message(
                 parts.release_if_address_left(client, now_ns)
         case replication.PutRecords():
             # mark: copies-stored
-            parts.kept_records.hear_put(sender, message, now_ns=now_ns)
-            parts.eligibility.kept(copy.record.client for copy in message.copies)
+            parts.stored_copies.hear_put(sender, message, now_ns=now_ns)
+            parts.eligibility.copies_stored(copy.record.client for copy in message.copies)
         case replication.AmendRecords():
-            parts.kept_records.hear_amendments(sender, message)
+            parts.stored_copies.hear_amendments(sender, message)
         case replication.AcknowledgeRecords():
             for client in parts.replicator.hear_acknowledgement(sender, message, now_ns=now_ns):
-                parts.cases.note_copied(client)
+                parts.contexts.note_copied(client)
                 parts.lane_sharing.copied(client, sender, now_ns=now_ns)
             parts.departures.hear_acknowledgement(sender, message)
             parts.flows.records_acknowledged(sender, (version.client for version in message.versions))
@@ -67,7 +67,7 @@ def route_message(
         case replication.AcknowledgeDrops(versions=versions):
             parts.replicator.hear_drops_acknowledged(sender.gateway, versions, now_ns=now_ns)
         case replication.UpdateCounters():
-            parts.kept_records.hear_counters(sender, message)
+            parts.stored_copies.hear_counters(sender, message)
         case replication.AcknowledgeCounters(number=number):
             parts.replicator.hear_counters_acknowledged(sender, number, now_ns=now_ns)
         case replication.TellVerdicts(number=number):
@@ -80,7 +80,7 @@ def route_message(
         case replication.ShareLanes():
             parts.lane_sharing.hear(sender, message, now_ns=now_ns)
         case replication.DropRecords():
-            parts.kept_records.hear_drop(sender, message, now_ns=now_ns)
+            parts.stored_copies.hear_drop(sender, message, now_ns=now_ns)
         case (
             replication.AuditShards()
             | replication.ShardDifference()
@@ -103,11 +103,13 @@ def route_message(
         case takeover.OfferClients():
             parts.coordinator.hear_offers(sender, message, willing=not is_draining, now_ns=now_ns)
         case takeover.AnswerOffers():
-            parts.handovers.hear_answers(sender, parts.adoption.by_present_ids(message), now_ns=now_ns)
-        case takeover.TellOfCalls():
-            parts.adoption.hear_of_calls(sender)
-            # mark: ticket-holders-reclaimed
-            parts.reclaim.hear_of_ticket_calls(sender, parts.tickets.holders(), now_ns=now_ns)
+            parts.switchovers.hear_answers(sender, parts.adoption.by_present_ids(message), now_ns=now_ns)
+        case takeover.ReportRedirects():
+            parts.adoption.hear_of_redirects(sender)
+            # mark: ticketed-clients-reclaimed
+            parts.reclaim.hear_of_ticket_redirects(
+                sender, parts.tickets.clients_with_tickets(), now_ns=now_ns
+            )
         case takeover.RelayRequest():
             parts.relays.hear(message, now_ns=now_ns)
         case takeover.AskImports():
@@ -121,24 +123,24 @@ def route_message(
             parts.ceilings.hear_last_numbers(message, now_ns=now_ns, sender=sender.gateway)
             parts.own_clients.hear_close_windows(sender, message)
         case takeover.AnnounceOwnership():
-            parts.kept_records.hear_announcement(sender, message, now_ns=now_ns)
+            parts.stored_copies.hear_announcement(sender, message, now_ns=now_ns)
         case takeover.CorrectPresumption():
-            parts.kept_records.stale_copies.hear(sender, message, now_ns=now_ns)
+            parts.stored_copies.stale_copies.hear(sender, message, now_ns=now_ns)
         case takeover.EntrustRecord(record=record):
             if not record.is_sound:
                 return
-            stale = parts.kept_records.stale_copies
+            stale = parts.stored_copies.stale_copies
             is_stale = stale.refuse(sender.gateway, record.client, record.epoch, record.as_source())
             if not is_stale and not parts.connections.end_twin(record, now_ns=now_ns):
                 parts.custody.hear(sender, message, now_ns=now_ns)
                 parts.relays.entrusted(record.state.ike_sa.spis, now_ns=now_ns)
-                parts.eligibility.kept(filter(parts.custody.has, (record.client,)))
+                parts.eligibility.copies_stored(filter(parts.custody.has, (record.client,)))
         case takeover.AcknowledgeOwnership():
             parts.announcer.hear_acknowledgement(sender.gateway, message, now_ns=now_ns)
             parts.ended_sessions.hear_acknowledgement(sender.gateway, message)
             parts.reclaim.hear_acknowledgement(sender, message, now_ns=now_ns)
-        case replication.RecallRecords(shard=shard):
-            parts.recovery_source.hear_recall(sender, shard)
+        case replication.RequestRecords(shard=shard):
+            parts.recovery_source.hear_request(sender, shard)
             # Switchovers to a gateway that is still recovering its records would time out.
             parts.planned_moves.gateway_alive(sender.gateway, now_ns=now_ns)
         case replication.ReturnRecords():
@@ -159,5 +161,5 @@ def route_message(
                     parts.coordinator.address_passed(sender, address, now_ns=now_ns)
         case tickets.AskForTicketKey() | tickets.GiveTicketKey():
             parts.tickets.hear(sender, message, now_ns=now_ns)
-        case tickets.TellOfFound() | tickets.AcknowledgeFound():
+        case tickets.ReportAdopted() | tickets.AcknowledgeAdopted():
             parts.newcomers.hear(sender, message, now_ns=now_ns)

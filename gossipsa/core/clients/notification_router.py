@@ -49,9 +49,9 @@ class NotificationRouter:
         parts.lifetimes.imported(context, now_ns=now_ns)
         parts.lifetimes.spoil_overdue(context, now_ns=now_ns)
         parts.spoiled_keys.block(context)
-        if context.attempt.is_brought:
+        if context.attempt.is_from_ticket:
             ike_sa = context.ike_sa
-            context.whereabouts.awaits_response_ns = parts.tickets.waking_until_ns(ike_sa.remote, ike_sa.spis)
+            context.evidence.awaits_response_ns = parts.tickets.waking_until_ns(ike_sa.remote, ike_sa.spis)
         parts.freezes.exchanges.forget(context.ike_sa.spis)
         parts.used_message_ids.taken_over(context, context.attempt.redirect, now_ns=now_ns)
         if context.is_put_off:
@@ -60,11 +60,11 @@ class NotificationRouter:
     def client_activated(self, client: ClientId, now_ns: int) -> None:
         """Track message IDs and rekey, now that the IKE daemon has imported a client from its record."""
         parts = self._parts
-        case = parts.cases.ours(client)
-        if case is not None:
-            case.installed.activated()
-            parts.message_id_sync.has(case, now_ns=now_ns)
-            parts.replace_keys(case, now_ns)
+        context = parts.contexts.ours(client)
+        if context is not None:
+            context.installed.activated()
+            parts.message_id_sync.has(context, now_ns=now_ns)
+            parts.replace_keys(context, now_ns)
 
     def client_adopted(self, context: ClientContext, now_ns: int) -> None:
         parts = self._parts

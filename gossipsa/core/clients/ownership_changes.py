@@ -34,7 +34,7 @@ class OwnershipChanges:
                 cause = OwnershipCause.DISCONNECTED if client in self._deleted else OwnershipCause.MOVED
             elif before is not None:
                 cause = OwnershipCause.UPDATED
-            elif context.installed.found_ns is not None:
+            elif context.installed.adopted_ns is not None:
                 cause = OwnershipCause.ADOPTED
             elif context.record.epoch.counter == 1:
                 cause = OwnershipCause.CONNECTED

@@ -42,7 +42,7 @@ def schedule_parts(p: Parts) -> Scheduler:
                 ),
             },
         ),
-        Entry(p.backlog, {Step.TIMER: p.backlog.go_on}),
+        Entry(p.backlog, {Step.TIMER: p.backlog.resume}),
         # A returning gateway must learn of ended sessions before it hears anything else about them.
         Entry(
             p.ended_sessions,
@@ -56,7 +56,7 @@ def schedule_parts(p: Parts) -> Scheduler:
                 Membership.RESTARTED: lambda m: p.ended_sessions.gateway_returned(m.name),
             },
         ),
-        Entry(p.farewells, {Step.TIMER: p.farewells.tick}),
+        Entry(p.delete_requests, {Step.TIMER: p.delete_requests.tick}),
         # Recovery after a restart, and replication.
         Entry(
             p.adoption,
@@ -76,7 +76,7 @@ def schedule_parts(p: Parts) -> Scheduler:
             p.lane_sharing, {Step.SEND: p.lane_sharing.finish, Step.EVERY_SECOND: p.lane_sharing.ask_again}
         ),
         # Takeovers.
-        Entry(p.cases.deadlines, {Step.TIMER: p.cases.deadlines.tick}),
+        Entry(p.contexts.deadlines, {Step.TIMER: p.contexts.deadlines.tick}),
         Entry(
             p.groups,
             {Step.START: p.groups.finish},
@@ -148,11 +148,11 @@ def schedule_parts(p: Parts) -> Scheduler:
             },
         ),
         Entry(
-            p.handovers,
-            {Step.PREPARE: p.handovers.finish},
+            p.switchovers,
+            {Step.PREPARE: p.switchovers.finish},
             {
-                Membership.LOST: lambda m: p.handovers.gateway_lost(m.name, now_ns=m.now_ns),
-                Membership.RESTARTED: lambda m: p.handovers.gateway_lost(m.name, now_ns=m.now_ns),
+                Membership.LOST: lambda m: p.switchovers.gateway_lost(m.name, now_ns=m.now_ns),
+                Membership.RESTARTED: lambda m: p.switchovers.gateway_lost(m.name, now_ns=m.now_ns),
             },
         ),
         Entry(
@@ -273,8 +273,8 @@ def schedule_parts(p: Parts) -> Scheduler:
 def _recover(p: Parts, *, now_ns: int) -> None:
     """Continue recovery, and reclaim the recovered clients that another gateway may have redirected."""
     p.adoption.finish(has_joined=p.has_joined, now_ns=now_ns)
-    for caller, client in p.adoption.take_called(now_ns=now_ns):
-        p.reclaim.left_to_us(client, caller, now_ns=now_ns)
+    for redirector, client in p.adoption.take_redirected(now_ns=now_ns):
+        p.reclaim.left_to_us(client, redirector, now_ns=now_ns)
 
 
 def _follow_addresses(p: Parts, *, now_ns: int) -> None:
@@ -282,8 +282,8 @@ def _follow_addresses(p: Parts, *, now_ns: int) -> None:
     addresses, index = p.service_addresses, p.replicator.index
     for spis in addresses.paths.take_callable():
         p.groups.path_opened(spis, now_ns=now_ns)
-        p.takeovers.call_now(spis, now_ns=now_ns)
-        if (ours := p.cases.ours(index.with_ike_sa(spis))) is not None:
+        p.takeovers.redirect_now(spis, now_ns=now_ns)
+        if (ours := p.contexts.ours(index.with_ike_sa(spis))) is not None:
             p.used_message_ids.send(ours, now_ns)
             if addresses.places.is_reached(ours.ike_sa.local.address):
                 p.used_message_ids.confirm_presumed(ours, now_ns=now_ns)
@@ -325,12 +325,12 @@ def _tell_to_reconnect(p: Parts, *, now_ns: int) -> None:
 
 
 def _drop_decoded_copies(p: Parts) -> None:
-    if not p.cases.has_takeovers:
+    if not p.contexts.has_takeovers:
         p.store.forget_read()
 
 
 def _audit_returned(p: Parts, member: ChangedMember) -> None:
-    if (instance := p.members.holder(member.name)) is not None:
+    if (instance := p.members.instance(member.name)) is not None:
         p.anti_entropy.gateway_alive(instance, now_ns=member.now_ns)
 
 
@@ -345,9 +345,9 @@ def _sync_message_ids(p: Parts, *, now_ns: int) -> None:
     """Note which requests this run makes the IKE daemon send, then correct the message IDs it expects."""
     for effect in p.outbox.effects:
         if isinstance(effect, _REKEYS):
-            if (ours := p.cases.ours(effect.client)) is not None:
+            if (ours := p.contexts.ours(effect.client)) is not None:
                 p.message_id_sync.asks(ours, now_ns=now_ns)
                 p.quiet_clients.rekey_requested(ours, now_ns)
-        elif isinstance(effect, RestoreClient) and (ours := p.cases.ours(effect.client)) is not None:
+        elif isinstance(effect, RestoreClient) and (ours := p.contexts.ours(effect.client)) is not None:
             p.message_id_sync.restoring(ours, effect.state.ike_sa)
     p.message_id_sync.finish(now_ns=now_ns)

@@ -17,7 +17,7 @@ from gossipsa.core.clients.notification_router import NotificationRouter
 from gossipsa.core.clients.ownership_changes import OwnershipChanges
 from gossipsa.core.conntrack.replication import FlowReplication
 from gossipsa.core.failover.coordinator import Coordinator
-from gossipsa.core.failover.ends.delete_requests import Farewells
+from gossipsa.core.failover.ends.delete_requests import DeleteRequests
 from gossipsa.core.failover.ends.ended_sessions import EndedSessions
 from gossipsa.core.failover.ends.reconnections import Reconnections
 from gossipsa.core.failover.ends.stalled_deletions import StalledDeletions
@@ -35,7 +35,7 @@ from gossipsa.core.failover.ownership.custody import Custody
 from gossipsa.core.failover.ownership.own_clients import OwnClients
 from gossipsa.core.failover.ownership.quiet_clients import QuietClients
 from gossipsa.core.failover.ownership.relays import Relays
-from gossipsa.core.failover.ownership.stored_copies import KeptRecords
+from gossipsa.core.failover.ownership.stored_copies import StoredCopies
 from gossipsa.core.failover.protection.eligibility import Eligibility
 from gossipsa.core.failover.protection.eligibility_reports import EligibilityReports
 from gossipsa.core.failover.protection.protection import OwnerChecks
@@ -58,7 +58,7 @@ from gossipsa.core.failover.switchover.freezes import Freezes
 from gossipsa.core.failover.switchover.planned_moves import PlannedMoves
 from gossipsa.core.failover.switchover.reclaim import Reclaim
 from gossipsa.core.failover.switchover.stray_clients import StrayClients
-from gossipsa.core.failover.switchover.switchovers import Handovers
+from gossipsa.core.failover.switchover.switchovers import Switchovers
 from gossipsa.core.failover.takeover.activation_retries import ActivationRetries
 from gossipsa.core.failover.takeover.announcer import Announcer
 from gossipsa.core.failover.takeover.installing import Removals
@@ -102,7 +102,7 @@ class Parts:
         outbox: Outbox,
         random: Random,
         entropy: Callable[[int], bytes],
-        called_owners: tuple[GatewayInstance, ...],
+        redirected_owners: tuple[GatewayInstance, ...],
     ) -> None:
         self.members = peers
         notifications = self.notifications = NotificationRouter(self)
@@ -115,9 +115,9 @@ class Parts:
         self.backlog = Backlog()
         self.uplink = Uplink()
         self.ike_daemon = IkeDaemon()
-        self.cases = ClientContexts(replicator, notifications)
+        self.contexts = ClientContexts(replicator, notifications)
         self.attaching = Attaching(replicator, outbox)
-        self.ownership_changes = OwnershipChanges(replicator, self.cases, outbox)
+        self.ownership_changes = OwnershipChanges(replicator, self.contexts, outbox)
         self.anti_entropy = RecordAntiEntropy(
             auditor=Auditor(
                 replicator=replicator,
@@ -127,11 +127,11 @@ class Parts:
             audited=Audited(store),
             outbox=outbox,
         )
-        self.redirected_owners = RedirectedOwners(outbox=outbox, earlier=called_owners)
+        self.redirected_owners = RedirectedOwners(outbox=outbox, earlier=redirected_owners)
         self.freezes = Freezes(replicator, outbox, self.ike_daemon, can_freeze=settings.can_freeze_ike)
         departures = DepartureTable()
         self.moving_clients = MovingClients(
-            contexts=self.cases, store=store, replicator=replicator, departures=departures
+            contexts=self.contexts, store=store, replicator=replicator, departures=departures
         )
         self.service_addresses = ServiceAddresses(
             me=me,
@@ -145,7 +145,7 @@ class Parts:
             outbox=outbox,
             entropy=entropy,
         )
-        told_addresses = self.advertised_addresses = AdvertisedAddresses(
+        advertised_addresses = self.advertised_addresses = AdvertisedAddresses(
             me=me.gateway,
             own=settings.ike_addresses,
             translated=settings.translated_ike_addresses,
@@ -156,11 +156,11 @@ class Parts:
             me=me,
             settings=settings,
             peers=peers,
-            cases=self.cases,
+            contexts=self.contexts,
             replicator=replicator,
             store=store,
             ledger=ledger,
-            told_addresses=told_addresses,
+            advertised_addresses=advertised_addresses,
             notices=Notices(peers=peers, outbox=outbox),
             notifications=notifications,
             backlog=self.backlog,
@@ -176,11 +176,11 @@ class Parts:
         )
         self.isolation = shared.isolation
         self.pinholes = NatPinholes(
-            store=store, replicator=replicator, addresses=told_addresses, outbox=outbox
+            store=store, replicator=replicator, addresses=advertised_addresses, outbox=outbox
         )
         self.protection = OwnerChecks(
-            addresses=told_addresses,
-            doors=self.pinholes,
+            addresses=advertised_addresses,
+            pinholes=self.pinholes,
             replicator=replicator,
         )
         self.announcer = Announcer(shared)
@@ -194,7 +194,7 @@ class Parts:
             shared,
             announcer=self.announcer,
             redirected_owners=self.redirected_owners,
-            open_doors=self.pinholes,
+            pinholes=self.pinholes,
             standing_by=standing_by,
             lifetimes=self.lifetimes,
             eligibility=self.eligibility,
@@ -225,7 +225,7 @@ class Parts:
             connections=connections,
             address_book=self.address_book,
         )
-        self.kept_records = KeptRecords(
+        self.stored_copies = StoredCopies(
             shared,
             takeovers=takeovers,
             announcer=self.announcer,
@@ -246,22 +246,22 @@ class Parts:
         self.message_id_sync = MessageIdSync(shared, used_message_ids=used)
 
         self.ended = shared.ended
-        self.farewells = Farewells(shared)
+        self.delete_requests = DeleteRequests(shared)
         self.ended_sessions = EndedSessions(
             shared,
             takeovers=takeovers,
             conflicts=conflicts,
-            farewells=self.farewells,
+            delete_requests=self.delete_requests,
         )
         self.reconnections = Reconnections(shared, takeovers=takeovers, ends=self.ended_sessions)
 
         self.reclaim = Reclaim(shared, conflicts=conflicts, used_message_ids=used, ceilings=self.ceilings)
-        self.handovers = Handovers(
+        self.switchovers = Switchovers(
             shared,
             conflicts=conflicts,
             removals=removals,
             used_message_ids=used,
-            calls_back=self.reclaim,
+            reclaim=self.reclaim,
             freezes=self.freezes,
             departures=self.departures,
             ended_sessions=self.ended_sessions,
@@ -269,7 +269,7 @@ class Parts:
         self.last_resort = LastResort(shared, takeovers=takeovers)
         self.planned_moves = PlannedMoves(
             shared,
-            handovers=self.handovers,
+            switchovers=self.switchovers,
             last_resort=self.last_resort,
             departures=self.departures,
         )
@@ -284,7 +284,7 @@ class Parts:
             standing_by=standing_by,
             rekeying=Rekeying(shared),
             store=store,
-            cases=self.cases,
+            contexts=self.contexts,
             replicator=replicator,
             coordinator=self.coordinator,
             outbox=outbox,
@@ -297,7 +297,7 @@ class Parts:
             announcer=self.announcer,
             conflicts=conflicts,
             connections=connections,
-            calls_back=self.reclaim,
+            reclaim=self.reclaim,
         )
 
         self.flows = FlowReplication(
@@ -348,7 +348,7 @@ class Parts:
             shared,
             adoption=self.adoption,
             announcer=self.announcer,
-            calls_back=self.reclaim,
+            reclaim=self.reclaim,
             ceilings=self.ceilings,
             connections=connections,
             newcomers=self.newcomers,

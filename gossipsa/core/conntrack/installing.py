@@ -101,10 +101,10 @@ class FlowInstalls:
 
     def _nat_address_of(self, client: ClientId) -> IpAddress | None:
         """Return the address group of another gateway's client, if the client has used NAT."""
-        known, kept = self._table.get(client), self._store.peek(client)
+        known, copy = self._table.get(client), self._store.peek(client)
         return (
-            self._members(kept.address)[0]
-            if known is not None and kept is not None and known.uses_nat
+            self._members(copy.address)[0]
+            if known is not None and copy is not None and known.uses_nat
             else None
         )
 

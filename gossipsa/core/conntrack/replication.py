@@ -231,16 +231,16 @@ class FlowReplication:
 
     def _apply(self, sender: GatewayInstance, update: FlowUpdate) -> bool:
         """Store an update from the client's owner. Return False if earlier updates are missing."""
-        kept = self._store.peek(update.client)
-        is_from_owner = kept is not None and (kept.owner, kept.epoch) == (sender.gateway, update.epoch)
-        if kept is None or not is_from_owner or not self.table.per_client_max:
+        copy = self._store.peek(update.client)
+        is_from_owner = copy is not None and (copy.owner, copy.epoch) == (sender.gateway, update.epoch)
+        if copy is None or not is_from_owner or not self.table.per_client_max:
             return True
         known = self.table.open(update.client)
         if update.replaces:
             self.table.clear(known)
             known.epoch = update.epoch
-        if known.scope is None or known.scope_of is not kept.data:
-            known.scope, known.scope_of = self._scope(kept.unpack().state), kept.data
+        if known.scope is None or known.scope_of is not copy.data:
+            known.scope, known.scope_of = self._scope(copy.unpack().state), copy.data
         for original in update.ended:
             self.table.remove(known, original)
         self._store_flows(update, known, known.scope)

@@ -52,18 +52,10 @@ A component calls the components below it, which its constructor gets. For a fac
 reads the shared state (`state/part.py`). To make a higher layer act, it sends one of the notifications in
 `state/notifications.py`, which `core/clients/notification_router.py` handles.
 
-Some identifiers use other words than the manual (docs/concepts.md has the glossary):
+Identifiers use the words of the manual (docs/concepts.md has the glossary), and these:
 
-    case                a `ClientContext`, in the parameters of public methods
-    boot                an instance: one run of the daemon
-    holder, taker       a replica or a `GatewayInstance`; the standby that takes a client over
-    call, tell, obey    to redirect a client; a client that obeyed has confirmed the redirect
+    boot                an instance ID, under the name that the Python API and the JSON output give it
     hear, heard         to receive a message; a client is heard when authentic ESP or IKE arrives
-    kept                a copy of another gateway's record
-    handover, move      a switchover
-    brought             restored from a client's ticket
-    found               adopted from the IKE daemon after a restart
-    call quietly        redirected first, and installed only after the response
+    redirect quietly    to redirect a client first, and install it only after the response
     twin                a record with the same IKE_SA under another client ID
-    door, way test      NAT pinhole; path probe
 """

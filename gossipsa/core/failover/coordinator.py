@@ -14,7 +14,7 @@ from gossipsa.core.failover.hot_standby.arming import Arming
 from gossipsa.core.failover.hot_standby.group_grants import GroupGrants
 from gossipsa.core.failover.hot_standby.groups import Cause, GroupTakeovers
 from gossipsa.core.failover.keys.lifetimes import Lifetimes
-from gossipsa.core.failover.keys.numbers import TakerNumbers
+from gossipsa.core.failover.keys.numbers import TakeoverNumbers
 from gossipsa.core.failover.protection.eligibility import Eligibility
 from gossipsa.core.failover.state.attempt import Exposure
 from gossipsa.core.failover.state.client_context import ClientContext
@@ -64,7 +64,7 @@ class Coordinator(FailoverComponent):
         *,
         announcer: Announcer,
         redirected_owners: RedirectedOwners,
-        open_doors: NatPinholes,
+        pinholes: NatPinholes,
         standing_by: StandingBy,
         lifetimes: Lifetimes,
         eligibility: Eligibility,
@@ -73,18 +73,18 @@ class Coordinator(FailoverComponent):
         self._announcer = announcer
         self._is_leaving = False
         self._sleepers = Sleepers(shared)
-        turns, numbers = TakeoverPriority(shared), TakerNumbers(shared)
+        priority, numbers = TakeoverPriority(shared), TakeoverNumbers(shared)
         self._numbers = numbers
-        self._priority = turns
-        self._dead_gateways = DeadGateways(shared, turns=turns, standing_by=standing_by)
+        self._priority = priority
+        self._dead_gateways = DeadGateways(shared, priority=priority, standing_by=standing_by)
         self.claims = Claims(shared, numbers=numbers, dead_gateways=self._dead_gateways)
         self.takeovers = Takeovers(
             shared,
-            turns=turns,
+            priority=priority,
             numbers=numbers,
             lifetimes=lifetimes,
             redirected_owners=redirected_owners,
-            open_doors=open_doors,
+            pinholes=pinholes,
             dead_gateways=self._dead_gateways,
         )
         self.arming = Arming(
@@ -95,10 +95,10 @@ class Coordinator(FailoverComponent):
             arming=self.arming,
             takeovers=self.takeovers,
             numbers=numbers,
-            pinholes=open_doors,
+            pinholes=pinholes,
             redirected_owners=redirected_owners,
         )
-        self.grants = GroupGrants(shared, claims=self.claims, turns=turns, groups=self.groups)
+        self.grants = GroupGrants(shared, claims=self.claims, priority=priority, groups=self.groups)
         self.left_gateways = LeftGateways(shared, dead_gateways=self._dead_gateways)
 
     # Queries
@@ -127,13 +127,13 @@ class Coordinator(FailoverComponent):
 
     def why_not_served(self, client: ClientId, *, now_ns: int) -> Reason | None:
         """Return what keeps a client's takeover from its next step, for `gossipsa explain`."""
-        context, kept = self._contexts.single_takeover(client), self._store.peek(client)
+        context, copy = self._contexts.single_takeover(client), self._store.peek(client)
         if context is not None:
             if context.state in (State.READY, State.ACTIVATING):
                 return None
             facts = ClientFacts(self._shared, context, Step.after(context.state), now_ns)
             return why_wait_is_normal(facts) or why_not_serve(facts)
-        if kept is not None and self._dead_gateways.is_vetoed(kept.owner):
+        if copy is not None and self._dead_gateways.is_vetoed(copy.owner):
             return Reason.OWNER_ANSWERS
         return self.groups.why_not_served(client)
 
@@ -146,7 +146,7 @@ class Coordinator(FailoverComponent):
         }
         if answering := self._advertised_addresses.answering():
             copies = ((client, state, self._store.peek(client)) for client, state in self.states())
-            found |= {client: state for client, state, kept in copies if kept and kept.address in answering}
+            found |= {client: state for client, state, copy in copies if copy and copy.address in answering}
         return found
 
     def count_states(self) -> Counter[State]:
@@ -237,12 +237,12 @@ class Coordinator(FailoverComponent):
             if context.state in _IDLE:
                 idle.append(context.client)
                 continue
-            may_obey = context.state in AWAITING_CLIENT or (
+            may_confirm = context.state in AWAITING_CLIENT or (
                 context.state is State.REMOVING and not attempt.over
             )
             is_sending = attempt.exposure is Exposure.ESP and context.state is State.INSTALLING
-            if is_sending or (may_obey and (attempt.redirect is not None or attempt.has_sent)):
-                self._notices.tell_of_call(context, name, OfferOutcome.CALLED)
+            if is_sending or (may_confirm and (attempt.redirect is not None or attempt.has_sent)):
+                self._notices.report_redirect(context, name, OfferOutcome.REDIRECTED)
             if attempt.exposure is not Exposure.ESP:
                 self._contexts.fire(context, Event.OWNER_ALIVE, now_ns=now_ns)
         self._backlog.begin(self._leave_to_living_owner, idle, now_ns=now_ns)
@@ -271,7 +271,7 @@ class Coordinator(FailoverComponent):
     def _gateway_lost(self, name: GatewayName, now_ns: int) -> None:
         """Stop waiting for a gateway's takeovers, and for its answers to claims."""
         self.claims.rival_lost(name, now_ns=now_ns)
-        self.claims.holder_lost(name, now_ns=now_ns)
+        self.claims.replica_lost(name, now_ns=now_ns)
 
     def hear_claim(self, sender: GatewayInstance, message: Claim, *, now_ns: int) -> None:
         """Answer another replica's claims for single clients, which may be in a group here."""
@@ -316,8 +316,8 @@ class Coordinator(FailoverComponent):
             self.groups.address_passed(sender, address, now_ns=now_ns)
 
     def _take_with_address(self, address: IpAddress, client: ClientId, now_ns: int) -> None:
-        context, kept = self._contexts.detach(client), self._store.peek(client)
-        if context is None or kept is None or kept.address != address:
+        context, copy = self._contexts.detach(client), self._store.peek(client)
+        if context is None or copy is None or copy.address != address:
             return
         if context.state is State.WAITING:
             self.takeovers.take_turn(context, now_ns)
@@ -329,7 +329,7 @@ class Coordinator(FailoverComponent):
 
         They cannot reach the client, and the address's next holder would have to wait for them.
         """
-        self._dead_gateways.order_anew()
+        self._dead_gateways.reorder()
         for context in self._contexts.takeovers():
             redirect = context.attempt.redirect
             source = redirect.local.address if redirect else context.attempt.with_address
@@ -346,16 +346,16 @@ class Coordinator(FailoverComponent):
         if self._is_leaving:
             return
         copies = {
-            each.client: kept
+            each.client: copy
             for each in versions
-            if (kept := self._store.peek(each.client))
-            and kept.owner == sender.gateway
-            and kept.epoch <= each.epoch
+            if (copy := self._store.peek(each.client))
+            and copy.owner == sender.gateway
+            and copy.epoch <= each.epoch
         }
         first = [
             client
-            for client, kept in copies.items()
-            if self.arming.is_armed(client) and not self._priority.wait_ns(kept.replicas, kept.address)
+            for client, copy in copies.items()
+            if self.arming.is_armed(client) and not self._priority.wait_ns(copy.replicas, copy.address)
         ]
         self.groups.take(sender.gateway, first, Cause.RELEASED, now_ns=now_ns)
         for client in copies:
@@ -379,10 +379,10 @@ class Coordinator(FailoverComponent):
             False if this gateway is leaving the mesh, and takes no client over.
         """
         if not self._is_leaving:
-            self._begin_with_brought(record, now_ns)
+            self._begin_from_ticket(record, now_ns)
         return not self._is_leaving
 
-    def _begin_with_brought(self, record: ClientRecord, now_ns: int) -> None:
+    def _begin_from_ticket(self, record: ClientRecord, now_ns: int) -> None:
         owner = record.owner
         if self._peers.is_alive(owner):
             # A restarted owner gets the record, and releases the client if it does not have it.
@@ -492,7 +492,7 @@ class Coordinator(FailoverComponent):
         self.takeovers.failed(context, reason, now_ns=now_ns)
         return is_missing
 
-    def ike_daemon_began_anew(self) -> None:
+    def ike_daemon_restarted(self) -> None:
         """Mark the clients that are being redirected as lost by the restarted IKE daemon.
 
         The kernel still has their SAs, so the takeovers continue. Each client is restored after activation.
@@ -533,7 +533,7 @@ class Coordinator(FailoverComponent):
                     self._contexts.fire(context, Event.REFUSED, now_ns=now_ns)
                 elif is_here and redirect.next_message_id > expected:
                     # A refusal has no cookie, so only the response to the next request confirms.
-                    self.takeovers.call_again(context, now_ns=now_ns)
+                    self.takeovers.redirect_again(context, now_ns=now_ns)
         return answered
 
     def _handle_request(
@@ -552,7 +552,7 @@ class Coordinator(FailoverComponent):
         is_elsewhere = attempt.redirect is not None and attempt.redirect.remote != source
         attempt.heard_at(source)
         # Nothing may answer this transmission, so the rekey has to wait for the next.
-        context.whereabouts.asked_ns = now_ns
+        context.evidence.asked_ns = now_ns
         spis = record.state.ike_sa.spis
         context.installed.unheard = SentRequest(spis=spis, message_id=header.message_id)
         is_own = to is not None and not self._advertised_addresses.is_service_address(to)
@@ -561,11 +561,11 @@ class Coordinator(FailoverComponent):
             attempt.updated_at, attempt.request = to, data
             if context.state is State.REDIRECTING and attempt.redirect is not None:
                 attempt.redirect.client_is_here()
-                self.takeovers.call_again(context, now_ns=now_ns)
+                self.takeovers.redirect_again(context, now_ns=now_ns)
         self._contexts.fire(context, Event.CLIENT_SPOKE, now_ns=now_ns)
         if is_elsewhere and attempt.with_address is not None:
             assert attempt.redirect is not None
             # The transmissions so far went to the old address, and must not count.
             # mark: redirect-restarted-at-new-address
             attempt.redirect.begin_again()
-            self.takeovers.call_now(spis, now_ns=now_ns)
+            self.takeovers.redirect_now(spis, now_ns=now_ns)

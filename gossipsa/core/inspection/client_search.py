@@ -51,7 +51,7 @@ class ClientSearch:
         small = data.lower()
         return any(letters in small for letters in self._letters)
 
-    def means(self, names: Iterable[str], *, numbers: Iterable[str] = ()) -> bool:
+    def matches(self, names: Iterable[str], *, numbers: Iterable[str] = ()) -> bool:
         """Return True if the text matches one of a client's names, or is a prefix of one of its numbers."""
         if not self._text:
             return False

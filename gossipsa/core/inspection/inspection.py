@@ -15,7 +15,7 @@ from gossipsa.core.inspection.client_search import ClientSearch, names_of, numbe
 from gossipsa.core.inspection.driver_facts import DriverFacts
 from gossipsa.core.inspection.history import History
 from gossipsa.core.inspection.outages import TakeoverHistory, find_unserved
-from gossipsa.core.inspection.rehearsal import FailoverPlan
+from gossipsa.core.inspection.rehearsal import FailoverRehearsal
 from gossipsa.core.inspection.stop_plan import ARRIVING, NO_COPY, StopPlan, targets
 from gossipsa.core.mesh.mesh_port import MeshPort
 from gossipsa.core.mesh.mesh_view import MeshView
@@ -29,7 +29,7 @@ from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.swim.messages import MemberState
-from gossipsa.core.swim.outputs import Way
+from gossipsa.core.swim.outputs import MeshPath
 from gossipsa.core.swim.swim import Swim
 from gossipsa.core.tracking import Tracker
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress, IpNetwork
@@ -90,7 +90,7 @@ class Inspection:
         swim: Swim,
         mesh: MeshView,
         port: MeshPort,
-        emptying: Drain,
+        drain: Drain,
         replicator: Replicator,
         store: RecordStore,
         clients: Clients,
@@ -103,7 +103,7 @@ class Inspection:
         self._swim = swim
         self._mesh = mesh
         self._port = port
-        self._drain_state = emptying
+        self._drain_state = drain
         self._tracker = tracker
         self._replicator = replicator
         self._store = store
@@ -114,7 +114,7 @@ class Inspection:
         self._takeovers = TakeoverHistory(me.gateway)
         self._rehearsal: Rehearsal | None = None
         self._rehearsed_in: object = None
-        self._plan = FailoverPlan(
+        self._failover = FailoverRehearsal(
             own=me.gateway,
             mesh=mesh,
             replicator=replicator,
@@ -230,11 +230,11 @@ class Inspection:
 
     def instance(self, name: GatewayName) -> GatewayInstance | None:
         """Return the instance of a live gateway; None for any other."""
-        return self._mesh.holder(name) if self._mesh.is_live(name) else None
+        return self._mesh.instance(name) if self._mesh.is_live(name) else None
 
     def last_instance(self, name: GatewayName) -> GatewayInstance | None:
         """Return the instance of a member, whether or not it is live."""
-        return self._mesh.holder(name)
+        return self._mesh.instance(name)
 
     def serves_clients(self, name: GatewayName) -> bool:
         """Return False for a member without an IKE daemon, such as an observer."""
@@ -242,18 +242,18 @@ class Inspection:
 
     def standby(self, name: GatewayName) -> tuple[GatewayInstance, tuple[IpAddress, ...]] | None:
         """Return a gateway's instance and public IKE addresses; None if it never takes clients over."""
-        instance, metadata = self._mesh.holder(name), self._mesh.metadata(name)
+        instance, metadata = self._mesh.instance(name), self._mesh.metadata(name)
         if instance is None or metadata is None or not (metadata.capacity and metadata.ike_addresses):
             return None
         return instance, metadata.ike_addresses
 
     def keep_failed_drills(self, drills: Sequence[tuple[DrillResult, Sequence[IpNetwork]]]) -> None:
         """Report clients as unprotected whose standby failed a drill for the networks of their pool."""
-        self._plan.failed_drills = drills
+        self._failover.failed_drills = drills
 
     def keep_narrowing(self, losses: Mapping[str, Callable[[ClientState], str]]) -> None:
         """Report clients as unprotected for which their standby's function names a lost network."""
-        self._plan.narrowing = losses
+        self._failover.narrowing = losses
 
     def has_left(self, name: GatewayName) -> bool:
         """Return True if a gateway has announced that it leaves the mesh."""
@@ -339,11 +339,11 @@ class Inspection:
         return find_unserved(awake, own=self._me.gateway, mesh=self._mesh, store=self._store)
 
     def rehearse(self, gateway: GatewayName) -> Iterator[Rehearsal | None]:
-        """Predict what would happen to a gateway's clients if it failed now: see `FailoverPlan`."""
+        """Predict what would happen to a gateway's clients if it failed now: see `FailoverRehearsal`."""
         if gateway == self.name:
             return self._rehearse_own()
         if self._swim.state(gateway) is not MemberState.LEFT:
-            return self._plan.rehearse(gateway)
+            return self._failover.rehearse(gateway)
         # Copies of its clients may remain here, but they are no longer updated, so nothing is promised.
         clients = len(self._store.clients_of(gateway))
         rehearsal = Rehearsal(
@@ -366,7 +366,7 @@ class Inspection:
         # Other gateways have the sleepers' records too, but one of them must get the address.
         asleep = 0 if self.move_targets() else self.count_asleep().total()
         stop.at_risk[ARRIVING] = self.count_arriving() + asleep
-        for each in self._plan.rehearse(self.name, stop):
+        for each in self._failover.rehearse(self.name, stop):
             if each is None:
                 yield None
                 continue
@@ -396,7 +396,7 @@ class Inspection:
         answering = places.answering() if also_unreachable else set()
         copies = filter(None, map(self._store.peek, self._clients.sleepers()))
         return Counter(
-            kept.owner for kept in copies if places.is_here(kept.address) or kept.address in answering
+            copy.owner for copy in copies if places.is_here(copy.address) or copy.address in answering
         )
 
     def count_first_copies(self, owner: GatewayName) -> int:
@@ -442,26 +442,26 @@ class Inspection:
             is_it = (
                 ike_sa is not None
                 and search.leaves_trace_in(traces_of(client, ike_sa))
-                and search.means(names_of(ike_sa), numbers=numbers_of(client, ike_sa))
+                and search.matches(names_of(ike_sa), numbers=numbers_of(client, ike_sa))
             )
             yield self._explain(client, names_of(ike_sa), now_ns) if ike_sa and is_it else None
         for peer in self.driver.ikev1_peers():
-            if search.means(peer.names, numbers=(peer.client.hex(),)):
+            if search.matches(peer.names, numbers=(peer.client.hex(),)):
                 yield ClientExplanation(own=self.name, names=peer.names, status=peer.status(owner=self.name))
             else:
                 yield None
         for client in self._store.clients():
-            kept = self._store.peek(client)
-            if kept is None or not search.leaves_trace_in(kept.data):
+            copy = self._store.peek(client)
+            if copy is None or not search.leaves_trace_in(copy.data):
                 yield None
                 continue
-            ike_sa = kept.unpack().state.ike_sa
-            is_it = search.means(names_of(ike_sa), numbers=numbers_of(client, ike_sa))
+            ike_sa = copy.unpack().state.ike_sa
+            is_it = search.matches(names_of(ike_sa), numbers=numbers_of(client, ike_sa))
             yield self._explain(client, names_of(ike_sa), now_ns) if is_it else None
         for client in reversed(self._history.clients()):
             is_gone = client not in self._replicator and client not in self._store
             names = self._history.names_of(client) if is_gone else ()
-            is_it = search.means(names, numbers=(client.hex(),)) if names else False
+            is_it = search.matches(names, numbers=(client.hex(),)) if names else False
             yield self._explain(client, names, now_ns) if is_it else None
 
     def status(self, *, counts: Mapping[str, int], with_clients: bool, now_ns: int) -> GatewayStatus:
@@ -520,7 +520,7 @@ class Inspection:
     def _unprotected(self) -> dict[str, int]:
         """Count the unprotected clients by reason, for `GatewayStatus.immovable`."""
         counts = Counter(
-            {obstacle.value: count for obstacle, count in self._replicator.immovable.counts.items()}
+            {obstacle.value: count for obstacle, count in self._replicator.unprotected.counts.items()}
         )
         if self._rehearsal is not None:
             counts |= Counter({word: self._rehearsal.left.get(word, 0) for word in _FOUND_BY_OWNER})
@@ -552,9 +552,9 @@ class Inspection:
             names=names,
             status=self._client_status(client),
             since_s=None if since_ns is None else _age_s(since_ns, now_ns),
-            copies=self._plan.copies(owned) if owned is not None else (),
+            copies=self._failover.copies(owned) if owned is not None else (),
             connections=self._clients.flows.describe(client),
-            taker=(self._plan.taker(owned) or "") if owned is not None else "",
+            taker=(self._failover.standby(owned) or "") if owned is not None else "",
             history=self._history.of_client(client, now_ns=now_ns),
             attachments=tuple(
                 AttachmentStatus(
@@ -583,8 +583,8 @@ class Inspection:
     def _client_status(self, client: ClientId) -> ClientStatus | None:
         owned = self._replicator.get(client)
         if owned is not None:
-            refusals = tuple((holder.gateway, reason) for holder, reason in sorted(owned.refusals.items()))
-            copies, unprotected = len(owned.acknowledged_by()), self._plan.why_unprotected(owned)
+            refusals = tuple((replica.gateway, reason) for replica, reason in sorted(owned.refusals.items()))
+            copies, unprotected = len(owned.acknowledged_by()), self._failover.why_unprotected(owned)
             nat = self._clients.nat_of(owned)
             unproven = not unprotected and self._clients.protection.is_redirect_unproven(owned)
             aspect = (owned.record.version, _OWNER_ROLE, copies, unprotected, refusals, nat, unproven)
@@ -593,13 +593,13 @@ class Inspection:
                 self._clients.not_served.symptom_of(client),
             )
             return replace(status, not_served=symptom) if symptom else status
-        kept = self._store.peek(client)
-        if kept is None:
+        copy = self._store.peek(client)
+        if copy is None:
             return None
         state = self._clients.takeover_state(client)
         role = state.value if state else _REPLICA_ROLE
-        refusals = ((self._me.gateway, kept.obstacle),) if kept.obstacle else ()
-        return self._describe(client, (kept.version, role, 0, None, refusals, "", False), kept)
+        refusals = ((self._me.gateway, copy.obstacle),) if copy.obstacle else ()
+        return self._describe(client, (copy.version, role, 0, None, refusals, "", False), copy)
 
     def _describe(
         self, client: ClientId, aspect: _Aspect, record: ClientRecord | PackedRecord
@@ -636,7 +636,7 @@ class Inspection:
                     boot=member.boot.hex(),
                     incarnation=member.incarnation,
                     round_trip_ms=None if member.rtt_ns is None else round(member.rtt_ns / 1e6, 3),
-                    closed=tuple(way.value for way in Way if way in member.closed),
+                    closed=tuple(path.value for path in MeshPath if path in member.closed),
                     estimate_ms=None if estimate_ns is None else round(estimate_ns / 1e6, 3),
                     flapping=member.flapping,
                     heard_ms_ago=round(min(now_ns - member.heard_ns, now_ns) / 1e6, 3),
@@ -721,7 +721,7 @@ def _describe(record: ClientRecord, aspect: _Aspect) -> ClientStatus:
         remote=str(record.state.ike_sa.remote),
         virtual_addresses=tuple(str(address) for address in record.virtual_addresses),
         children=len(record.state.children),
-        replicas=tuple(holder.gateway for holder in record.replicas),
+        replicas=tuple(replica.gateway for replica in record.replicas),
         acknowledged=acknowledged,
         ike_spis=str(record.state.ike_sa.spis),
         inbound_spis=tuple(f"{child.inbound_spi:08x}" for child in record.state.children),

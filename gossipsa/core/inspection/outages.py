@@ -140,33 +140,33 @@ def find_unserved(
     held: list[ClientId] = []
     moving: list[ClientId] = []
 
-    def is_there(holder: GatewayInstance) -> bool:
-        return is_running(mesh, holder)
+    def is_there(instance: GatewayInstance) -> bool:
+        return is_running(mesh, instance)
 
     for client, state in tuple(takeovers):
         yield None
-        kept = store.peek(client)
+        copy = store.peek(client)
         # If the owner is alive, this is a switchover, and the owner still serves the client.
-        if kept is None or is_there(GatewayInstance(kept.owner, kept.epoch.boot)):
+        if copy is None or is_there(GatewayInstance(copy.owner, copy.epoch.boot)):
             continue
         is_held = state is State.HELD
         (held if is_held else moving).append(client)
-        first = next((each.gateway for each in kept.replicas if each.gateway == own or is_there(each)), own)
+        first = next((each.gateway for each in copy.replicas if each.gateway == own or is_there(each)), own)
         if first == own:
-            counts.setdefault(kept.owner, Counter())[_why(kept.obstacle, is_held=is_held)] += 1
+            counts.setdefault(copy.owner, Counter())[_why(copy.obstacle, is_held=is_held)] += 1
     named = []
     for index, client in enumerate((*held, *moving)[:NAMED_MAX]):
-        kept = store.peek(client)
-        if kept is not None:
-            ike_sa = kept.unpack().state.ike_sa
+        copy = store.peek(client)
+        if copy is not None:
+            ike_sa = copy.unpack().state.ike_sa
             named.append(
                 UnservedClient(
                     client=client.hex(),
                     identity=identity_text(ike_sa.remote_eap_identity or ike_sa.remote_identity),
                     remote=str(ike_sa.remote),
-                    owner=kept.owner,
-                    why=_why(kept.obstacle, is_held=index < len(held)),
-                    detail=kept.obstacle,
+                    owner=copy.owner,
+                    why=_why(copy.obstacle, is_held=index < len(held)),
+                    detail=copy.obstacle,
                 )
             )
         yield None

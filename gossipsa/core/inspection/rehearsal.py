@@ -35,7 +35,7 @@ _NO_LANE = IneligibleReason.NO_LANE.because(
 )
 
 
-class FailoverPlan:
+class FailoverRehearsal:
     """Applies the takeover order to the current copies, for `rehearse`, `explain` and the status."""
 
     def __init__(
@@ -61,9 +61,9 @@ class FailoverPlan:
         self.narrowing: Mapping[str, Callable[[ClientState], str]] = {}
         """By standby: returns what a client's tunnel would lose there."""
 
-    def taker(self, owned: OwnedRecord) -> GatewayName | None:
+    def standby(self, owned: OwnedRecord) -> GatewayName | None:
         """The first live standby, in takeover order, that has checked its copy and accepts the client."""
-        return next((holder.gateway for holder in self._able(owned)), None)
+        return next((replica.gateway for replica in self._able(owned)), None)
 
     def _able(self, owned: OwnedRecord) -> list[GatewayInstance]:
         checked = [each for each in self._replicator.standbys(owned) if not owned.copies[each].is_unchecked]
@@ -83,15 +83,17 @@ class FailoverPlan:
             and all(self._places.can_hold(it.gateway, address) for it in able)
         ):
             if unable := self._protection.unable_next_holder(owned):
-                refusals = (why for holder, why in owned.refusals.items() if holder.gateway == unable)
+                refusals = (why for replica, why in owned.refusals.items() if replica.gateway == unable)
                 return next(refusals, _NOT_CHECKED)
             if self._protection.stays_here(address):
                 return f"{NO_COPY}: no standby would take over {address}; undrain or repair one"
-        if (standby := self.taker(owned)) is not None:
-            if any(holder.gateway == standby and owned.is_endangered_at(holder) for holder in owned.copies):
+        if (standby := self.standby(owned)) is not None:
+            if any(
+                replica.gateway == standby and owned.is_endangered_at(replica) for replica in owned.copies
+            ):
                 return _NO_LANE
             return self._failed_drill(owned, standby) or self._narrowed(owned, standby)
-        return _NOT_CHECKED if any(map(partial(is_running, self._mesh), owned.takers())) else _NO_COPY
+        return _NOT_CHECKED if any(map(partial(is_running, self._mesh), owned.standbys())) else _NO_COPY
 
     def _failed_drill(self, owned: OwnedRecord, standby: GatewayName) -> str:
         for drill, networks in self.failed_drills:
@@ -110,20 +112,20 @@ class FailoverPlan:
         """Return the status of each copy of an own client, with the reason if it is unusable."""
         current = self._replicator.standbys(owned)
         copies = []
-        for holder in owned.record.replicas:
-            because = owned.refusals.get(holder, "")
-            if not because and not is_running(self._mesh, holder):
+        for replica in owned.record.replicas:
+            because = owned.refusals.get(replica, "")
+            if not because and not is_running(self._mesh, replica):
                 because = f"{NO_COPY}: the replica does not answer, or has restarted"
-            elif not because and holder not in current:
+            elif not because and replica not in current:
                 because = f"{NO_COPY}: the replica has not yet acknowledged the client's latest state"
-            elif not because and owned.copies[holder].is_unchecked:
+            elif not because and owned.copies[replica].is_unchecked:
                 because = _NOT_CHECKED
-            elif not because and owned.is_endangered_at(holder):
+            elif not because and owned.is_endangered_at(replica):
                 because = _NO_LANE
-            copies.append(CopyStatus(gateway=holder.gateway, usable=not because, because=because))
-        others = (holder for holder in owned.refusals if holder not in owned.record.replicas)
-        for holder in others:
-            copies.append(CopyStatus(gateway=holder.gateway, usable=False, because=owned.refusals[holder]))
+            copies.append(CopyStatus(gateway=replica.gateway, usable=not because, because=because))
+        others = (replica for replica in owned.refusals if replica not in owned.record.replicas)
+        for replica in others:
+            copies.append(CopyStatus(gateway=replica.gateway, usable=False, because=owned.refusals[replica]))
         return tuple(copies)
 
     def rehearse(self, gateway: GatewayName, stop: StopPlan | None = None) -> Iterator[Rehearsal | None]:
@@ -169,40 +171,40 @@ class FailoverPlan:
         carried: Counter[str] = Counter()
         left: Counter[str] = Counter()
         for client in self._store.clients_of(gateway):
-            kept = self._store.peek(client)
-            if kept is not None and kept.owner == gateway:
-                standby = self._first_of(kept)
-                reason = kept.obstacle or ("" if self._eligibility.is_checked(client) else _NOT_CHECKED)
+            copy = self._store.peek(client)
+            if copy is not None and copy.owner == gateway:
+                standby = self._first_of(copy)
+                reason = copy.obstacle or ("" if self._eligibility.is_checked(client) else _NOT_CHECKED)
                 if not reason:
-                    reason = self._protection.obstacle_of_copy(kept.unpack())
+                    reason = self._protection.obstacle_of_copy(copy.unpack())
                 if not reason and standby == self._own and self._store.lacks_numbers(client):
-                    reason = "" if kept.unpack().is_rekeyed_on_waking else _NO_LANE
-                if standby is None or self._lacks_next_holder(kept):
+                    reason = "" if copy.unpack().is_rekeyed_on_waking else _NO_LANE
+                if standby is None or self._lacks_next_holder(copy):
                     left[IneligibleReason.of(reason) if reason else NO_COPY] += 1
                 elif not reason:
                     carried[standby] += 1
                 else:
                     # If we refuse it, another replica may not. Only the owner has their verdicts.
-                    left[IneligibleReason.NOT_CHECKED if kept.obstacle else IneligibleReason.of(reason)] += 1
+                    left[IneligibleReason.NOT_CHECKED if copy.obstacle else IneligibleReason.of(reason)] += 1
             yield None
         yield _rehearsal(gateway, carried, left, by=self._own)
 
-    def _lacks_next_holder(self, kept: PackedRecord) -> bool:
+    def _lacks_next_holder(self, copy: PackedRecord) -> bool:
         """True if all replicas would wait for a service address, and all are drained."""
-        mesh, address = self._mesh, kept.address
+        mesh, address = self._mesh, copy.address
         if not (mesh.is_draining(self._own) and self._protection.binds_clients(address)):
             return False
-        others = (it.gateway for it in kept.replicas if it.gateway != self._own and is_running(mesh, it))
+        others = (it.gateway for it in copy.replicas if it.gateway != self._own and is_running(mesh, it))
         return all(self._places.can_hold(it, address) and mesh.is_draining(it) for it in others)
 
-    def _first_of(self, kept: PackedRecord) -> GatewayName | None:
+    def _first_of(self, copy: PackedRecord) -> GatewayName | None:
         """Return the first live replica. Only this gateway's own refusal is known here and considered."""
-        for holder in kept.replicas:
-            if holder.gateway == self._own:
-                if not kept.obstacle:
+        for replica in copy.replicas:
+            if replica.gateway == self._own:
+                if not copy.obstacle:
                     return self._own
-            elif is_running(self._mesh, holder):
-                return holder.gateway
+            elif is_running(self._mesh, replica):
+                return replica.gateway
         return None
 
 

@@ -29,7 +29,7 @@ _MOVED_ANYWAY = frozenset(
 
 def targets(peers: Members) -> set[str]:
     """The gateways to which a drain could move clients now."""
-    instances = map(peers.holder, peers.live())
+    instances = map(peers.instance, peers.live())
     return {each.gateway for each in instances if each is not None and is_target(peers, each)}
 
 

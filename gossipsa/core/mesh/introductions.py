@@ -3,8 +3,8 @@
 An introduction is public and can be replayed, so it decides little: it makes a mesh identity known, and says
 where to attempt a handshake with a gateway that is not yet a member. The handshake authenticates.
 
-In this module, a call is the repeated introduction to one endpoint. An unanswered call is also sent over TCP,
-because UDP may be filtered.
+In this module, an attempt is the repeated introduction to one endpoint. An unanswered one is also sent over
+TCP, because UDP may be filtered.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ _MS = 1_000_000
 _INTERVAL_NS = 100 * _MS
 _INTERVAL_MAX_NS = 5_000 * _MS
 _CONTACTED_AT_ONCE = 4
-_ONCE_CALLS_MAX = 256
+_ONCE_ATTEMPTS_MAX = 256
 _ONCE_TRIES = 6
 _ANSWERS_PER_SECOND = 200
 _ANSWERS_BURST = 400
@@ -58,7 +58,7 @@ _STREAM_HELLOS_PER_SECOND = 50
 _STREAM_HELLOS_BURST = 256
 
 
-class CallKind(Enum):
+class AttemptKind(Enum):
     """Why an endpoint is contacted, which decides for how long."""
 
     SEED = "seed"
@@ -69,9 +69,9 @@ class CallKind(Enum):
     """One of the two gateways lacks the other's mesh identity: contacted a few times."""
 
 
-class _Call(msgspec.Struct, kw_only=True):
+class _Attempt(msgspec.Struct, kw_only=True):
     endpoint: Endpoint
-    kind: CallKind
+    kind: AttemptKind
     nonce: bytes
     due_ns: int
     wait_ns: int = _INTERVAL_NS
@@ -85,7 +85,7 @@ class Answered(msgspec.Struct, frozen=True):
     name: GatewayName
     endpoint: Endpoint
     """The source of the answer or, if it came over TCP, the endpoint that was contacted."""
-    kind: CallKind
+    kind: AttemptKind
     trust_version: int
     """The version of the answering gateway's trust list."""
 
@@ -105,8 +105,8 @@ class Introductions:
         self._own = own
         self._entropy = entropy
         self._outbox = outbox
-        self._calls: dict[Endpoint, _Call] = {}
-        self._by_nonce: dict[bytes, _Call] = {}
+        self._attempts: dict[Endpoint, _Attempt] = {}
+        self._by_nonce: dict[bytes, _Attempt] = {}
         self._shows_trust = True
         self.refusals = Refusals()
         self._is_stopped = False
@@ -132,13 +132,13 @@ class Introductions:
     @property
     def is_alone(self) -> bool:
         """True if there is no endpoint to contact other than this gateway's own."""
-        return not self._calls
+        return not self._attempts
 
     def start(self, *, seeds: Iterable[Endpoint], remembered: Iterable[Endpoint], now_ns: int) -> None:
         """Schedule introductions to the seeds and the saved endpoints, a few at a time."""
-        wanted = dict.fromkeys(seeds, CallKind.SEED)
+        wanted = dict.fromkeys(seeds, AttemptKind.SEED)
         for endpoint in list(remembered)[:REMEMBERED_MAX]:
-            wanted.setdefault(endpoint, CallKind.REMEMBERED)
+            wanted.setdefault(endpoint, AttemptKind.REMEMBERED)
         for index, (endpoint, kind) in enumerate(wanted.items()):
             self._add(endpoint, kind, now_ns + index // _CONTACTED_AT_ONCE * _INTERVAL_NS)
 
@@ -147,48 +147,48 @@ class Introductions:
         if self._is_stopped:
             return
         wanted = dict.fromkeys(seeds)
-        for call in tuple(self._calls.values()):
-            if call.endpoint in wanted:
-                call.kind = CallKind.SEED
-            elif call.kind is CallKind.SEED:
-                self._end(call)
-        for index, endpoint in enumerate([seed for seed in wanted if seed not in self._calls]):
-            self._add(endpoint, CallKind.SEED, now_ns + index // _CONTACTED_AT_ONCE * _INTERVAL_NS)
+        for attempt in tuple(self._attempts.values()):
+            if attempt.endpoint in wanted:
+                attempt.kind = AttemptKind.SEED
+            elif attempt.kind is AttemptKind.SEED:
+                self._end(attempt)
+        for index, endpoint in enumerate([seed for seed in wanted if seed not in self._attempts]):
+            self._add(endpoint, AttemptKind.SEED, now_ns + index // _CONTACTED_AT_ONCE * _INTERVAL_NS)
 
     def stop(self) -> None:
         """Stop contacting other gateways, for good."""
         self._is_stopped = True
-        self._calls.clear()
+        self._attempts.clear()
         self._by_nonce.clear()
 
-    def call(self, endpoint: Endpoint, *, now_ns: int) -> None:
+    def introduce(self, endpoint: Endpoint, *, now_ns: int) -> None:
         """Start introducing this gateway to an endpoint, unless that is already in progress."""
-        once = sum(call.kind is CallKind.ONCE for call in self._calls.values())
-        if endpoint not in self._calls and once < _ONCE_CALLS_MAX:
-            self._add(endpoint, CallKind.ONCE, now_ns)
+        once = sum(attempt.kind is AttemptKind.ONCE for attempt in self._attempts.values())
+        if endpoint not in self._attempts and once < _ONCE_ATTEMPTS_MAX:
+            self._add(endpoint, AttemptKind.ONCE, now_ns)
 
     def acquainted(self, endpoint: Endpoint) -> None:
-        """End a one-off call to an endpoint from which an authenticated packet has arrived."""
-        call = self._calls.get(endpoint) if self._calls else None
-        if call is not None and call.kind is CallKind.ONCE:
-            self._end(call)
+        """End a one-off attempt at an endpoint from which an authenticated packet has arrived."""
+        attempt = self._attempts.get(endpoint) if self._attempts else None
+        if attempt is not None and attempt.kind is AttemptKind.ONCE:
+            self._end(attempt)
 
     def tick(self, *, joined: bool, is_live: Callable[[GatewayName], bool], now_ns: int) -> None:
-        """Send the introductions that are due, and end the calls that are no longer needed."""
-        for call in tuple(self._calls.values()):
-            if call.kind is CallKind.REMEMBERED and joined:
-                self._end(call)
-            elif call.kind is CallKind.SEED and call.answered_by and is_live(call.answered_by):
+        """Send the introductions that are due, and end the attempts that are no longer needed."""
+        for attempt in tuple(self._attempts.values()):
+            if attempt.kind is AttemptKind.REMEMBERED and joined:
+                self._end(attempt)
+            elif attempt.kind is AttemptKind.SEED and attempt.answered_by and is_live(attempt.answered_by):
                 # Give all live seeds the same deadline, so that one tick checks them all.
-                call.due_ns, call.wait_ns = now_ns + _INTERVAL_MAX_NS, _INTERVAL_NS
-            elif now_ns >= call.due_ns:
-                if call.kind is CallKind.ONCE and call.tries >= _ONCE_TRIES:
-                    self._end(call)
+                attempt.due_ns, attempt.wait_ns = now_ns + _INTERVAL_MAX_NS, _INTERVAL_NS
+            elif now_ns >= attempt.due_ns:
+                if attempt.kind is AttemptKind.ONCE and attempt.tries >= _ONCE_TRIES:
+                    self._end(attempt)
                 else:
-                    self._say(call, now_ns)
+                    self._say(attempt, now_ns)
 
     def next_deadline_ns(self) -> int | None:
-        return min([call.due_ns for call in self._calls.values()], default=None)
+        return min([attempt.due_ns for attempt in self._attempts.values()], default=None)
 
     def hear_introduction(
         self, data: bytes, source: Endpoint | None, *, now_ns: int
@@ -236,27 +236,27 @@ class Introductions:
             IntroductionError: the answer is malformed or unsolicited.
         """
         introduction = decode_introduction(data)
-        call = self._by_nonce.get(introduction.nonce)
-        if call is None:
+        attempt = self._by_nonce.get(introduction.nonce)
+        if attempt is None:
             raise IntroductionError("unsolicited answer")
-        met = self._keyring.meet(introduction.identity, is_seed=call.kind is CallKind.SEED)
+        met = self._keyring.meet(introduction.identity, is_seed=attempt.kind is AttemptKind.SEED)
         if met is None:
             return None
-        self._note(met, call.endpoint, met.refusal, refuses_us=False, now_ns=now_ns)
-        self._note(met, call.endpoint, reason_of(introduction.refusal), refuses_us=True, now_ns=now_ns)
+        self._note(met, attempt.endpoint, met.refusal, refuses_us=False, now_ns=now_ns)
+        self._note(met, attempt.endpoint, reason_of(introduction.refusal), refuses_us=True, now_ns=now_ns)
         if self._is_own(met):
             # All gateways may share one seed list, so a seed can be this gateway itself.
-            self._end(call)
+            self._end(attempt)
             return None
-        there = call.endpoint if source is None else source
+        there = attempt.endpoint if source is None else source
         self._pass_trust(met, introduction, there, Channel.STREAM if source is None else Channel.DATAGRAM)
         if not met.is_admitted:
             return None
-        call.answered_by = met.identity.name
-        call.due_ns = max(call.due_ns, now_ns + _INTERVAL_NS)
-        if call.kind is not CallKind.SEED:
-            self._end(call)
-        return Answered(met.identity.name, there, call.kind, introduction.trust_version)
+        attempt.answered_by = met.identity.name
+        attempt.due_ns = max(attempt.due_ns, now_ns + _INTERVAL_NS)
+        if attempt.kind is not AttemptKind.SEED:
+            self._end(attempt)
+        return Answered(met.identity.name, there, attempt.kind, introduction.trust_version)
 
     def _is_own(self, met: Met) -> bool:
         return met.identity.name == self._keyring.name and met.identity.has_keys_of(self._keyring.own)
@@ -298,13 +298,13 @@ class Introductions:
                 return True
         return False
 
-    def _say(self, call: _Call, now_ns: int) -> None:
-        call.due_ns = now_ns + call.wait_ns
-        call.wait_ns = min(2 * call.wait_ns, _INTERVAL_MAX_NS)
-        call.tries += 1
-        self._send(INTRODUCTION, call.nonce, call.endpoint, Channel.DATAGRAM)
-        if call.tries > 1:
-            self._send(INTRODUCTION, call.nonce, call.endpoint, Channel.STREAM)
+    def _say(self, attempt: _Attempt, now_ns: int) -> None:
+        attempt.due_ns = now_ns + attempt.wait_ns
+        attempt.wait_ns = min(2 * attempt.wait_ns, _INTERVAL_MAX_NS)
+        attempt.tries += 1
+        self._send(INTRODUCTION, attempt.nonce, attempt.endpoint, Channel.DATAGRAM)
+        if attempt.tries > 1:
+            self._send(INTRODUCTION, attempt.nonce, attempt.endpoint, Channel.STREAM)
 
     def _send(
         self, kind: int, nonce: bytes, destination: Endpoint, channel: Channel, *, refusal: int = 0
@@ -325,13 +325,13 @@ class Introductions:
         else:
             self._outbox.do(SendFrame(to=None, destination=destination, data=data))
 
-    def _add(self, endpoint: Endpoint, kind: CallKind, due_ns: int) -> None:
+    def _add(self, endpoint: Endpoint, kind: AttemptKind, due_ns: int) -> None:
         if endpoint == self._own:
             return
-        call = _Call(endpoint=endpoint, kind=kind, nonce=self._entropy(NONCE_BYTES), due_ns=due_ns)
-        self._calls[endpoint] = call
-        self._by_nonce[call.nonce] = call
+        attempt = _Attempt(endpoint=endpoint, kind=kind, nonce=self._entropy(NONCE_BYTES), due_ns=due_ns)
+        self._attempts[endpoint] = attempt
+        self._by_nonce[attempt.nonce] = attempt
 
-    def _end(self, call: _Call) -> None:
-        del self._calls[call.endpoint]
-        del self._by_nonce[call.nonce]
+    def _end(self, attempt: _Attempt) -> None:
+        del self._attempts[attempt.endpoint]
+        del self._by_nonce[attempt.nonce]

@@ -129,7 +129,7 @@ class MeshPort:
             # Only the gateway's name and endpoint are known, from gossip. Get its identity first.
             endpoint = self.endpoint_of(to)
             if endpoint is not None:
-                self._introductions.call(endpoint, now_ns=now_ns)
+                self._introductions.introduce(endpoint, now_ns=now_ns)
             return
         try:
             outgoing = self._sessions.seal(to, write_message(message), channel=channel, now_ns=now_ns)
@@ -150,7 +150,7 @@ class MeshPort:
                     self._outbox.do(SendFrame(to=None, destination=place, data=message.data))
                     if is_hello(message.data) and not self._mesh.is_live(message.to):
                         # A gateway that does not know this one cannot send its notice over TCP.
-                        self._introductions.call(place, now_ns=now_ns)
+                        self._introductions.introduce(place, now_ns=now_ns)
             else:
                 destination = self.endpoint_of(message.to)
                 if destination is not None:

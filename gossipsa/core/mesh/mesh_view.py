@@ -5,7 +5,7 @@ from __future__ import annotations
 from gossipsa.core.mesh.mesh_message import METADATA_DECODER, GatewayMetadata
 from gossipsa.core.replication.placement import Candidate
 from gossipsa.core.swim.messages import MemberState
-from gossipsa.core.swim.outputs import Way
+from gossipsa.core.swim.outputs import MeshPath
 from gossipsa.core.swim.swim import Swim
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 from gossipsa.wire.codec import MessageDecodeError
@@ -62,7 +62,7 @@ class MeshView:
         return self._swim.state(name) is MemberState.LEFT
 
     def live(self) -> tuple[GatewayName, ...]:
-        return tuple(holder.gateway for holder in self._swim.live_holders())
+        return tuple(instance.gateway for instance in self._swim.live_instances())
 
     def round_trip_ns(self, name: GatewayName) -> int:
         rtt_ns = self._swim.rtt_ns(name)
@@ -89,7 +89,7 @@ class MeshView:
             return 2
         return int(bool(ours.site and theirs.site))
 
-    def holder(self, name: GatewayName) -> GatewayInstance | None:
+    def instance(self, name: GatewayName) -> GatewayInstance | None:
         place = self._swim.place(name)
         return None if place is None else GatewayInstance(name, place[0])
 
@@ -98,8 +98,8 @@ class MeshView:
         metadata = self._swim.metadata_of(name)
         return None if metadata is None else self._decoded(name, metadata)
 
-    def live_holders(self) -> frozenset[GatewayInstance]:
-        return frozenset(self._swim.live_holders())
+    def live_instances(self) -> frozenset[GatewayInstance]:
+        return frozenset(self._swim.live_instances())
 
     def candidates(self) -> tuple[Candidate, ...]:
         """Return the gateways that could be replicas.
@@ -109,15 +109,15 @@ class MeshView:
         """
         found: list[Candidate] = []
         out_of_reach: list[Candidate] = []
-        for holder in self._swim.live_holders():
-            name = holder.gateway
+        for instance in self._swim.live_instances():
+            name = instance.gateway
             metadata, identity = self.metadata(name), self._keyring.identity_of(name)
             if metadata is None:
                 continue
-            is_closed = Way.STREAM in self._swim.closed_ways(name)
+            is_closed = MeshPath.STREAM in self._swim.closed_paths(name)
             (out_of_reach if is_closed else found).append(
                 Candidate(
-                    holder=holder,
+                    instance=instance,
                     # Prefer the path's own delay, or copies would move just when gateways are busiest.
                     round_trip_ns=self.path_delay_ns(name),
                     site=identity.site if identity else "",
@@ -136,7 +136,7 @@ class MeshView:
             if len(self._metadata) >= _METADATA_MAX:
                 # Names can accumulate without limit. Current members are decoded again on demand.
                 self._metadata.clear()
-            # A later release may use an encoding that is unreadable here. Keep the previous value then.
+            # A later version may use an encoding that is unreadable here. Keep the previous value then.
             before = known[1] if known else None
             known = self._metadata[name] = (metadata, _decode(metadata) or before)
         return known[1]

@@ -1,4 +1,4 @@
-"""Encodes and decodes mesh messages, skipping those that a later release has added."""
+"""Encodes and decodes mesh messages, skipping those that a later version has added."""
 
 from __future__ import annotations
 

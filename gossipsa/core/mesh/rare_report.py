@@ -1,4 +1,4 @@
-"""Rate-limits events that are normal and frequent in a mesh of mixed releases."""
+"""Rate-limits events that are normal and frequent in a mesh of mixed versions."""
 
 from __future__ import annotations
 

@@ -30,7 +30,7 @@ def code_of(reason: str) -> int:
 
 
 def reason_of(code: int) -> str:
-    """The reverse of `code_of`. A later release's code becomes `other`."""
+    """The reverse of `code_of`. A later version's code becomes `other`."""
     return _REASONS[code - 1 if code <= len(_REASONS) else 0] if code else ""
 
 

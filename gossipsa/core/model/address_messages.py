@@ -13,7 +13,7 @@ from gossipsa.wire.codec import Value
 ADDRESSES_MAX = 64
 """The maximum length of each list in `TellAddresses`."""
 _INHERITED_MAX = 16_384
-TAKERS_MAX = 16
+STANDBYS_MAX = 16
 
 
 class HoldReason(IntEnum):
@@ -24,7 +24,7 @@ class HoldReason(IntEnum):
     TAKEN = 2
     """The previous holder died."""
     PASSED = 3
-    """The previous holder handed the address over."""
+    """The previous holder passed the address on."""
     FOUND = 4
     """The address was on the host when gossipsa started."""
 
@@ -52,12 +52,12 @@ class Probing(Value, frozen=True):
     """The holder's request for probes, and what it knows about the path to its address."""
 
     reach: Reach
-    probers: Annotated[tuple[SentName, ...], Meta(max_length=TAKERS_MAX)]
-    witnesses: Annotated[tuple[SentName, ...], Meta(max_length=TAKERS_MAX)]
+    probers: Annotated[tuple[SentName, ...], Meta(max_length=STANDBYS_MAX)]
+    witnesses: Annotated[tuple[SentName, ...], Meta(max_length=STANDBYS_MAX)]
     """The probers that have got through before."""
     idle_s: U32
     """The time since a client's last authentic packet."""
-    failed_at: Annotated[tuple[GatewayInstance, ...], Meta(max_length=TAKERS_MAX)]
+    failed_at: Annotated[tuple[GatewayInstance, ...], Meta(max_length=STANDBYS_MAX)]
     """The earlier holders at which the address was silent, unlike at their successors."""
     move: ProbedMove = ProbedMove.NONE
 
@@ -71,7 +71,7 @@ class AddressClaim(Value, frozen=True):
     reason: HoldReason
     held_s: U32
     """For how many seconds the sender has held the address."""
-    takers: Annotated[tuple[SentName, ...], Meta(max_length=TAKERS_MAX)] = ()
+    standbys: Annotated[tuple[SentName, ...], Meta(max_length=STANDBYS_MAX)] = ()
     """The standbys, in the order in which they take the address over."""
     pinned: bool = False
     """True if the operator has pinned the address to the sender until that gateway dies."""

@@ -10,7 +10,7 @@ from msgspec import Meta
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import ListLength
-from gossipsa.core.model.sent_request import obeyed_later
+from gossipsa.core.model.sent_request import confirmed_later
 from gossipsa.identifiers import SentClient
 from gossipsa.wire.codec import Value
 
@@ -52,7 +52,7 @@ class SessionEnd(Value, frozen=True):
             self.kind is not EndKind.DOUBTFUL
             and self.last is not None
             and (record.presumed or record).epoch <= self.last.epoch
-            and not obeyed_later(record.obeyed, self.last.obeyed)
+            and not confirmed_later(record.last_confirmed, self.last.last_confirmed)
         )
 
 
@@ -75,7 +75,7 @@ class EndSessions(Value, frozen=True, tag=106):
     """When the terminations among these sessions happened."""
 
 
-class HandOverEnd(Value, frozen=True, tag=107):
+class DelegateDelete(Value, frozen=True, tag=107):
     """To the new holder of a service address: send this ended session's client the DELETE from there."""
 
     end: SessionEnd

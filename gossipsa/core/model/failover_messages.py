@@ -108,8 +108,9 @@ class Ownership(Value, frozen=True):
     client: SentClient
     owner: SentName
     epoch: Epoch
-    obeyed: SentRequest | None = None
-    """`ClientRecord.obeyed`, if known: when the client last confirmed this owner, as an IKE message ID."""
+    last_confirmed: SentRequest | None = None
+    """`ClientRecord.last_confirmed`, if known: when the client last confirmed this owner, as an IKE message
+    ID."""
     connection: RecordVersion | None = None
     """The owner's record, if that has another client ID because the client reconnected."""
     ike_sa: IkeSpis | None = None
@@ -126,7 +127,7 @@ class Ownership(Value, frozen=True):
             client=record.client,
             owner=record.owner,
             epoch=record.epoch,
-            obeyed=record.obeyed,
+            last_confirmed=record.last_confirmed,
             presumed=record.presumed,
         )
 
@@ -140,7 +141,7 @@ class Ownership(Value, frozen=True):
             client=old.client,
             owner=record.owner,
             epoch=Epoch.above(old.epoch.counter, record.epoch.boot),
-            obeyed=record.obeyed,
+            last_confirmed=record.last_confirmed,
             presumed=record.presumed,
             connection=RecordVersion.of(record),
             ike_sa=record.state.ike_sa.spis,
@@ -207,7 +208,7 @@ class OfferOutcome(IntEnum):
     that leaves the client to a live owner, or by a gateway that receives the client's packets."""
     SERVING = 4
     """The client answered, and the target carries its traffic. The former owner can delete its SAs."""
-    CALLED = 5
+    REDIRECTED = 5
     """Sent without an offer: a standby redirected the client before it learned that the owner is alive. The
     client's answer decides, and the result follows as GAVE_UP or `AnnounceOwnership`."""
 
@@ -238,7 +239,7 @@ class CloseWindows(Value, frozen=True, tag=32):
     updates: Annotated[tuple[CounterUpdate, ...], ListLength]
 
 
-class TellOfCalls(Value, frozen=True, tag=34):
+class ReportRedirects(Value, frozen=True, tag=34):
     """To an owner: an earlier instance of the sender declared the owner dead, and may have redirected its
     clients."""
 

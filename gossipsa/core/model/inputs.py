@@ -554,7 +554,7 @@ class PinholeKeepaliveReceived(Input, frozen=True):
 
     source: Endpoint
     destination: Endpoint
-    knock: PinholeKeepalive
+    keepalive: PinholeKeepalive
 
 
 class HeardOfTicket(Input, frozen=True):

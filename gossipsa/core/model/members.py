@@ -51,7 +51,7 @@ class Members(Protocol):
         """Return 0 for a gateway at this site, whatever its zone. Otherwise 2 for another zone, or else 1."""
         return 0
 
-    def holder(self, name: GatewayName) -> GatewayInstance | None:
+    def instance(self, name: GatewayName) -> GatewayInstance | None:
         """Return a gateway's current instance; None if the gateway is unknown."""
 
 
@@ -60,7 +60,7 @@ class Members(Protocol):
 
 def is_current(peers: Members, instance: GatewayInstance) -> bool:
     """True if an instance is the latest known one of its gateway. It may have failed or left."""
-    return peers.holder(instance.gateway) == instance
+    return peers.instance(instance.gateway) == instance
 
 
 def is_running(peers: Members, instance: GatewayInstance) -> bool:

@@ -11,7 +11,7 @@ from gossipsa.core.model import replication_messages as replication
 from gossipsa.core.model import ticket_messages as tickets
 from gossipsa.core.model.dates import TellClocks
 from gossipsa.core.model.effects import Effect, Report
-from gossipsa.core.model.ends import EndSessions, HandOverEnd
+from gossipsa.core.model.ends import DelegateDelete, EndSessions
 from gossipsa.core.model.final_states import AskForReleases, TellFinalStates
 from gossipsa.identifiers import ClientId, GatewayName
 
@@ -26,7 +26,7 @@ StateMessage = (
     | replication.TellVerdicts
     | replication.AcknowledgeVerdicts
     | replication.ShareLanes
-    | replication.RecallRecords
+    | replication.RequestRecords
     | replication.ReturnRecords
     | replication.ReleaseRecords
     | replication.AuditShards
@@ -47,12 +47,12 @@ StateMessage = (
     | takeover.AnswerOffers
     | takeover.CloseWindows
     | takeover.HoldAddresses
-    | takeover.TellOfCalls
+    | takeover.ReportRedirects
     | takeover.RelayRequest
     | takeover.AskImports
     | takeover.TellImports
     | EndSessions
-    | HandOverEnd
+    | DelegateDelete
     | TellFinalStates
     | AskForReleases
     | TellClocks
@@ -64,8 +64,8 @@ StateMessage = (
     | addresses.ReportProbes
     | tickets.AskForTicketKey
     | tickets.GiveTicketKey
-    | tickets.TellOfFound
-    | tickets.AcknowledgeFound
+    | tickets.ReportAdopted
+    | tickets.AcknowledgeAdopted
     | flows.UpdateFlows
     | flows.AcknowledgeFlows
 )

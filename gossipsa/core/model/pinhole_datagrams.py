@@ -43,21 +43,21 @@ class PinholeKeepalive(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The SPI of the client's outbound ESP SA, by which its gateway finds it."""
 
 
-def encode_knock(knock: PinholeKeepalive) -> bytes:
+def encode_keepalive(keepalive: PinholeKeepalive) -> bytes:
     """Encode a keepalive, without the non-ESP marker."""
-    return encode_header(_header(knock, is_answer=False, length_bytes=HEADER_BYTES))
+    return encode_header(_header(keepalive, is_answer=False, length_bytes=HEADER_BYTES))
 
 
-def decode_knock(data: bytes) -> PinholeKeepalive | None:
+def decode_keepalive(data: bytes) -> PinholeKeepalive | None:
     """Decode a keepalive; None if `data` is not one."""
     return _decode(data, is_answer=False) if len(data) == HEADER_BYTES else None
 
 
-def encode_answer(knock: PinholeKeepalive, addresses: Iterable[IpAddress]) -> bytes:
+def encode_answer(keepalive: PinholeKeepalive, addresses: Iterable[IpAddress]) -> bytes:
     """Encode the answer to a keepalive, with at most `GATEWAYS_MAX` addresses of standbys."""
     first_type, chain = encode_chain([additional_address(each) for each in list(addresses)[:GATEWAYS_MAX]])
     body = GENERIC_HEADER.pack(first_type, 0, GENERIC_HEADER.size + len(chain)) + chain
-    return encode_header(_header(knock, is_answer=True, length_bytes=HEADER_BYTES + len(body))) + body
+    return encode_header(_header(keepalive, is_answer=True, length_bytes=HEADER_BYTES + len(body))) + body
 
 
 def decode_answer(data: bytes) -> tuple[PinholeKeepalive, tuple[IpAddress, ...]] | None:
@@ -82,10 +82,10 @@ def decode_answer(data: bytes) -> tuple[PinholeKeepalive, tuple[IpAddress, ...]]
     return keepalive, tuple(addresses)
 
 
-def _header(knock: PinholeKeepalive, *, is_answer: bool, length_bytes: int) -> Header:
+def _header(keepalive: PinholeKeepalive, *, is_answer: bool, length_bytes: int) -> Header:
     return Header(
-        spi_i=knock.spis.responder,
-        spi_r=knock.spis.initiator,
+        spi_i=keepalive.spis.responder,
+        spi_r=keepalive.spis.initiator,
         # An IKE daemon with mediation support, like Debian's strongSwan, would treat a message with another
         # payload type as a connectivity check.
         next_payload=PayloadType.SK,
@@ -93,7 +93,7 @@ def _header(knock: PinholeKeepalive, *, is_answer: bool, length_bytes: int) -> H
         is_initiator=not is_answer,
         # An IKE daemon never replies to a response.
         is_response=True,
-        message_id=knock.esp_spi,
+        message_id=keepalive.esp_spi,
         length_bytes=length_bytes,
     )
 

@@ -51,9 +51,9 @@ SEQUENCE_MAX = 1 << 62
 """Far above any realistic number of changes."""
 ROUTE_OFFSET_MAX = 1 << 24
 
-_NOBODY = BootId(bytes(BOOT_ID_BYTES))
+_NO_INSTANCE = BootId(bytes(BOOT_ID_BYTES))
 
-BROUGHT = 0
+TICKET_SEQUENCE = 0
 """The sequence of a record that was rebuilt from a ticket. Any copy of the same epoch supersedes it."""
 
 Sequence = Annotated[int, Meta(ge=0, le=SEQUENCE_MAX)]
@@ -96,7 +96,7 @@ class ClientRecord(Value, frozen=True):
     first_untaken: SentRequest | None = None
     """The first request from gossipsa that the client may not have processed, although the owner's IKE daemon
     has skipped its message ID. None if the client has processed all of them."""
-    found_ike_sa: IkeSpis | None = None
+    adopted_ike_sa: IkeSpis | None = None
     """An IKE_SA that was already in use when the owner created this record to replace a lost one."""
     route_offset: Annotated[int, Meta(ge=0, le=ROUTE_OFFSET_MAX)] = 0
     """Added to the epoch's counter, so that the client's routes win over those of its earlier connection."""
@@ -148,7 +148,7 @@ class ClientRecord(Value, frozen=True):
         )
 
     @property
-    def obeyed(self) -> SentRequest | None:
+    def last_confirmed(self) -> SentRequest | None:
         """The message ID that the client expected next when it last confirmed this owner; None if unknown.
 
         That is the ID after the redirect which it answered, or 0 on an IKE_SA that it made with this owner.
@@ -156,7 +156,7 @@ class ClientRecord(Value, frozen=True):
         current, last = self.state.ike_sa.spis, self.last_redirect
         if last is not None and last.spis == current:
             return SentRequest(spis=current, message_id=last.message_id + 1)
-        if self.found_ike_sa == current:
+        if self.adopted_ike_sa == current:
             return None
         return SentRequest(spis=current, message_id=0)
 
@@ -184,31 +184,33 @@ class ClientRecord(Value, frozen=True):
         return is_later and digest_of(self.state) != source.digest
 
     @property
-    def is_brought(self) -> bool:
+    def is_from_ticket(self) -> bool:
         """True if the record was rebuilt from the client's ticket, so other gateways may not know it."""
-        return self.sequence == BROUGHT
+        return self.sequence == TICKET_SEQUENCE
 
     @property
     def awaits_keys(self) -> bool:
         """True if the client was found without a record, and no rekey has revealed its CHILD_SAs yet."""
         state = self.state
-        return state.is_bare and (self.found_ike_sa == state.ike_sa.spis or bool(state.discrepancy))
+        return state.is_bare and (self.adopted_ike_sa == state.ike_sa.spis or bool(state.discrepancy))
 
     @property
     def virtual_addresses(self) -> tuple[IpAddress, ...]:
         return self.state.ike_sa.virtual_addresses
 
-    def as_brought(self) -> ClientRecord:
+    def as_from_ticket(self) -> ClientRecord:
         """Return the record as a ticket yields it: no gateway has sequence numbers for its keys.
 
         The CHILD_SAs must therefore be rekeyed before anything is sent.
         """
-        creator = GatewayInstance(self.owner, _NOBODY)
+        creator = GatewayInstance(self.owner, _NO_INSTANCE)
         keys = (
             KeyNumbers(outbound_spi=child.outbound_spi, creator=creator, ceiling=SHARED_FIRST - 1)
             for child in self.state.children
         )
-        return msgspec.structs.replace(self, sequence=BROUGHT, keys=tuple(keys), replicas=(), counters=())
+        return msgspec.structs.replace(
+            self, sequence=TICKET_SEQUENCE, keys=tuple(keys), replicas=(), counters=()
+        )
 
     def succeeded_by(self, owner: GatewayName, epoch: Epoch) -> ClientRecord:
         """Return the record as the new owner has it after a takeover."""

@@ -182,7 +182,7 @@ class TellVerdicts(Value, frozen=True, tag=60):
     number: U64
     """Identifies this message in `AcknowledgeVerdicts`."""
     verdicts: Annotated[tuple[EligibilityVerdict, ...], ListLength]
-    has_new_means: bool = False
+    has_new_capabilities: bool = False
     """True if the replica's capabilities changed, so that the owner may send refused and dropped copies
     again."""
 
@@ -193,7 +193,7 @@ class AcknowledgeVerdicts(Value, frozen=True, tag=61):
     number: U64
 
 
-class RecallRecords(Value, frozen=True, tag=11):
+class RequestRecords(Value, frozen=True, tag=11):
     """A restarted gateway asks another gateway for the records of the clients that it owned."""
 
     shard: Shard = 0
@@ -201,7 +201,7 @@ class RecallRecords(Value, frozen=True, tag=11):
 
 
 class ReturnRecords(Value, frozen=True, tag=12):
-    """Response to `RecallRecords`: records that the requester owns, or owned before a takeover."""
+    """Response to `RequestRecords`: records that the requester owns, or owned before a takeover."""
 
     records: Annotated[tuple[ClientRecord, ...], ListLength]
     last: bool

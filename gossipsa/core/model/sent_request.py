@@ -18,12 +18,12 @@ class SentRequest(Value, frozen=True):
     message_id: MessageId
 
 
-def obeyed_later(theirs: SentRequest | None, ours: SentRequest | None) -> bool | None:
+def confirmed_later(theirs: SentRequest | None, ours: SentRequest | None) -> bool | None:
     """Return True if the client confirmed the other gateway after this one; None if that is undecidable.
 
     Args:
-        theirs: `ClientRecord.obeyed` of the other gateway.
-        ours: `ClientRecord.obeyed` of this gateway.
+        theirs: `ClientRecord.last_confirmed` of the other gateway.
+        ours: `ClientRecord.last_confirmed` of this gateway.
     """
     if theirs is None or ours is None or theirs == ours or theirs.spis != ours.spis:
         # A newer IKE_SA proves nothing: a stalled gateway may have answered a rekey late.

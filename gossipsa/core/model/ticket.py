@@ -22,7 +22,7 @@ import msgspec
 from msgspec import Meta
 
 from gossipsa.core.model.attachments import Attachments
-from gossipsa.core.model.record import BROUGHT, FORMER_OWNERS_MAX, ClientRecord
+from gossipsa.core.model.record import FORMER_OWNERS_MAX, TICKET_SEQUENCE, ClientRecord
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.core.model.ticket_datagrams import TICKET_BYTES_MAX
 from gossipsa.identifiers import (
@@ -81,7 +81,7 @@ class TicketChild(Value, frozen=True):
 class TicketBody(Value, frozen=True):
     """The plaintext of a ticket. The owner is not included: it is the instance that wrote the ticket."""
 
-    helper: Annotated[bytes, Meta(min_length=SIGNING_KEY_BYTES, max_length=SIGNING_KEY_BYTES)]
+    agent_key: Annotated[bytes, Meta(min_length=SIGNING_KEY_BYTES, max_length=SIGNING_KEY_BYTES)]
     """The public key of the client agent that may present the ticket."""
     client: SentClient
     epoch: Annotated[int, Meta(ge=0, le=EPOCH_COUNTER_MAX)]
@@ -99,13 +99,13 @@ class TicketBody(Value, frozen=True):
 _DECODER: Decoder[TicketBody] = Decoder(TicketBody)
 
 
-def body_of(record: ClientRecord, *, helper: bytes) -> TicketBody | None:
+def body_of(record: ClientRecord, *, agent_key: bytes) -> TicketBody | None:
     """Return the ticket body for a client; None if the client could not fail over with a ticket."""
     state = record.state
     if state.uncarried or len(state.children) > CHILDREN_MAX or any(child.ipcomp for child in state.children):
         return None
     return TicketBody(
-        helper=helper,
+        agent_key=agent_key,
         client=record.client,
         epoch=record.epoch.counter,
         ike_sa=msgspec.structs.replace(state.ike_sa, peer_addresses=()),
@@ -156,7 +156,7 @@ def record_of(
         client=body.client,
         owner=owner.gateway,
         epoch=Epoch(body.epoch, owner.boot),
-        sequence=BROUGHT,
+        sequence=TICKET_SEQUENCE,
         state=ClientState(ike_sas=(ike_sa,), children=children),
         keys=(),
         replicas=(),
@@ -165,7 +165,7 @@ def record_of(
         last_redirect=body.last_redirect,
         first_untaken=body.first_untaken,
         attachments=body.attachments,
-    ).as_brought()
+    ).as_from_ticket()
 
 
 def write_ticket(

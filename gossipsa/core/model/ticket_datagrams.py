@@ -134,7 +134,7 @@ class Resume(Value, frozen=True):
 class Result(IntEnum):
     """A gateway's decision on a presented ticket."""
 
-    CALLING = 1
+    REDIRECTING = 1
     """The client is being taken over, and its IKE daemon will get a redirect. The agent need do no more."""
     OWNER_LIVES = 2
     """The owner is alive, or another gateway has taken the client over."""

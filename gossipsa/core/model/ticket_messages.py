@@ -45,14 +45,14 @@ class TicketClient(Value, frozen=True):
     """One digest of the client's identities for each network behind it."""
 
 
-class TellOfFound(Value, frozen=True, tag=92):
-    """Owner to all gateways, in a mesh without replicas: clients that the sender found in its IKE daemon
+class ReportAdopted(Value, frozen=True, tag=92):
+    """Owner to all gateways, in a mesh without replicas: clients that the sender adopted from its IKE daemon
     after a restart. The receiver checks whether it has one of them too. Repeated until acknowledged."""
 
     clients: Annotated[tuple[TicketClient, ...], ListLength]
 
 
-class AcknowledgeFound(Value, frozen=True, tag=93):
-    """Response to `TellOfFound`."""
+class AcknowledgeAdopted(Value, frozen=True, tag=93):
+    """Response to `ReportAdopted`."""
 
     clients: Annotated[tuple[SentClient, ...], ListLength]

@@ -29,9 +29,9 @@ class RecordAntiEntropy:
         for to, question in self._auditor.tick(now_ns=now_ns):
             self._outbox.send(to, question)
 
-    def gateway_alive(self, holder: GatewayInstance, *, now_ns: int) -> None:
+    def gateway_alive(self, replica: GatewayInstance, *, now_ns: int) -> None:
         """Schedule an audit of a gateway that is alive again and may still hold copies."""
-        self._auditor.compare_soon(holder, now_ns=now_ns)
+        self._auditor.compare_soon(replica, now_ns=now_ns)
 
     def next_deadline_ns(self) -> int | None:
         return self._auditor.next_deadline_ns()

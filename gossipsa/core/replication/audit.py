@@ -72,7 +72,7 @@ def fingerprint(symbols: Iterable[int]) -> int:
 
 
 class _Audit(msgspec.Struct):
-    holder: GatewayInstance
+    replica: GatewayInstance
     shards: tuple[int, ...]
     asked_ns: int
     cells: Cells | None = None
@@ -98,14 +98,14 @@ class Auditor:
         self._step_ns = 0
         self._differing = self._released = 0
 
-    def compare_all(self, holder: GatewayInstance) -> None:
+    def compare_all(self, replica: GatewayInstance) -> None:
         """Queue an audit of all shards on a replica, starting with the next tick."""
-        self._waiting[holder] = deque(range(SHARD_COUNT))
+        self._waiting[replica] = deque(range(SHARD_COUNT))
 
-    def compare_soon(self, holder: GatewayInstance, *, now_ns: int) -> None:
+    def compare_soon(self, replica: GatewayInstance, *, now_ns: int) -> None:
         """Schedule a full audit of a returning replica, after it has had time to receive missed updates."""
-        self._returned_ns.pop(holder, None)
-        self._returned_ns[holder] = now_ns + _RETURN_WAIT_NS
+        self._returned_ns.pop(replica, None)
+        self._returned_ns[replica] = now_ns + _RETURN_WAIT_NS
 
     def tick(self, *, now_ns: int) -> list[tuple[GatewayName, AuditShards]]:
         """Return the audit requests that are due."""
@@ -113,17 +113,17 @@ class Auditor:
             self._round_ns = now_ns + self._interval_ns
         elif now_ns >= self._round_ns:
             self._round_ns = now_ns + self._interval_ns
-            for holder in self._replicator.holders():
-                if holder not in self._waiting:
-                    self.compare_all(holder)
+            for replica in self._replicator.replicas():
+                if replica not in self._waiting:
+                    self.compare_all(replica)
         if self._replicator.take_has_released():
-            for holder in self._replicator.holders():
-                self._returned_ns.setdefault(holder, now_ns + _RETURN_WAIT_NS)
+            for replica in self._replicator.replicas():
+                self._returned_ns.setdefault(replica, now_ns + _RETURN_WAIT_NS)
         while self._returned_ns and now_ns >= next(iter(self._returned_ns.values())):
-            holder = next(iter(self._returned_ns))
-            del self._returned_ns[holder]
-            if holder in self._replicator.holders():
-                self.compare_all(holder)
+            replica = next(iter(self._returned_ns))
+            del self._returned_ns[replica]
+            if replica in self._replicator.replicas():
+                self.compare_all(replica)
         self._forget(now_ns)
         if not self._waiting or now_ns < self._step_ns:
             return []
@@ -149,7 +149,7 @@ class Auditor:
     ) -> AskCells | AskVersions | None:
         """Decode a replica's cells and resend the records it lacks. Return the next request, if any."""
         audit = self._audits.get(message.salt)
-        if audit is None or audit.holder != sender or not set(message.shards) <= set(audit.shards):
+        if audit is None or audit.replica != sender or not set(message.shards) <= set(audit.shards):
             return None
         try:
             theirs = Cells.decode(message.cells, first=message.first)
@@ -174,7 +174,7 @@ class Auditor:
         if lacking or found is None:
             # Resent records replace the replica's versions. A later audit finds what is superfluous.
             del self._audits[message.salt]
-            self._replicator.send_again(audit.holder, lacking)
+            self._replicator.send_again(audit.replica, lacking)
             return None
         symbols = tuple(sorted(other))[:SYMBOLS_A_MESSAGE_MAX]
         return AskVersions(salt=message.salt, shards=audit.shards, symbols=symbols)
@@ -201,35 +201,35 @@ class Auditor:
 
     def _ask(self, now_ns: int) -> list[tuple[GatewayName, AuditShards]]:
         questions = []
-        live = set(self._replicator.holders())
-        for holder, waiting in list(self._waiting.items()):
-            if holder not in live:
-                del self._waiting[holder]
+        live = set(self._replicator.replicas())
+        for replica, waiting in list(self._waiting.items()):
+            if replica not in live:
+                del self._waiting[replica]
                 continue
-            if len(self._audits) >= _AUDITS_MAX or not self._replicator.has_caught_up(holder):
+            if len(self._audits) >= _AUDITS_MAX or not self._replicator.has_caught_up(replica):
                 # A lagging replica has many known differences, which would be expensive to decode.
                 continue
             salt = self._entropy(SALT_BYTES)
             shards, prints, hashed = [], [], 0
-            surplus = _DIFFERENCE_COST_FACTOR * self._replicator.surplus_at(holder) // SHARD_COUNT
+            surplus = _DIFFERENCE_COST_FACTOR * self._replicator.surplus_at(replica) // SHARD_COUNT
             while waiting and hashed < _RECORDS_A_QUESTION_MAX:
                 shard = waiting.popleft()
-                symbols = [symbol_of(each, salt) for each in self._replicator.versions_sent(holder, shard)]
+                symbols = [symbol_of(each, salt) for each in self._replicator.versions_sent(replica, shard)]
                 hashed += len(symbols) + surplus
                 shards.append(shard)
                 prints.append(fingerprint(symbols))
             if not waiting:
-                del self._waiting[holder]
-            self._audits[salt] = _Audit(holder=holder, shards=tuple(shards), asked_ns=now_ns)
+                del self._waiting[replica]
+            self._audits[salt] = _Audit(replica=replica, shards=tuple(shards), asked_ns=now_ns)
             packed = b"".join(map(_FINGERPRINT.pack, prints))
             questions.append(
-                (holder.gateway, AuditShards(salt=salt, shards=tuple(shards), fingerprints=packed))
+                (replica.gateway, AuditShards(salt=salt, shards=tuple(shards), fingerprints=packed))
             )
         return questions
 
     def _records(self, audit: _Audit) -> Iterator[ClientRecord]:
         for shard in audit.shards:
-            yield from self._replicator.settled_records(audit.holder, shard)
+            yield from self._replicator.settled_records(audit.replica, shard)
 
     def _forget(self, now_ns: int) -> None:
         for salt, audit in list(self._audits.items()):

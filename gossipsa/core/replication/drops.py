@@ -12,12 +12,12 @@ from gossipsa.core.model.replication_messages import (
     ReleaseRecords,
     in_parts,
 )
-from gossipsa.core.replication.in_flight import UNDER_WAY_MAX, InFlight
+from gossipsa.core.replication.in_flight import IN_FLIGHT_MAX, InFlight
 from gossipsa.identifiers import ClientId, GatewayName
 
 DROPS_MAX = 100_000
 """Limit on pending drops per gateway."""
-_HAND_OVER_NS = 1_000_000_000
+_NEW_OWNER_WAIT_NS = 1_000_000_000
 """Time within which a new owner has either replicated the record or been declared dead."""
 _LEFT_NS = 10_000_000_000
 """Time within which a standby normally takes over a released client and announces it."""
@@ -102,7 +102,7 @@ class Drops:
 
         The drops also wait while the new owner is not alive, because old copies are better than none.
         """
-        self._successors[client] = (successor, now_ns + _HAND_OVER_NS)
+        self._successors[client] = (successor, now_ns + _NEW_OWNER_WAIT_NS)
 
     def succeeded(self, client: ClientId, owner: GatewayName) -> None:
         """Note that a former client of ours has changed owner again."""
@@ -142,11 +142,7 @@ class Drops:
             self._absent = frozenset(name for name in self._versions if name not in live)
 
         def is_ripe(client: ClientId) -> bool:
-            return (
-                client not in lacking
-                and client not in released
-                and self._is_handed_over(client, live, now_ns)
-            )
+            return client not in lacking and client not in released and self._may_drop(client, live, now_ns)
 
         due: list[tuple[GatewayName, DropRecords | ReleaseRecords]] = []
         for name in tuple(self._versions if looks_at_all else fresh):
@@ -156,24 +152,24 @@ class Drops:
             waiting = self._versions.get(name)
             if waiting is None:
                 continue
-            under_way = self._in_flight[name]
+            in_flight = self._in_flight[name]
             if name not in live:
-                under_way.clear()
+                in_flight.clear()
                 continue
-            clients = under_way.lost(now_ns=now_ns) if looks_at_all else []
+            clients = in_flight.lost(now_ns=now_ns) if looks_at_all else []
             untold = (
                 client
                 for client in (waiting if looks_at_all else fresh[name])
-                if client in waiting and client not in under_way and is_ripe(client)
+                if client in waiting and client not in in_flight and is_ripe(client)
             )
-            clients += islice(untold, CLIENTS_A_MESSAGE_MAX if len(under_way) < UNDER_WAY_MAX else 0)
+            clients += islice(untold, CLIENTS_A_MESSAGE_MAX if len(in_flight) < IN_FLIGHT_MAX else 0)
             versions = []
             for client in clients:
                 if is_ripe(client):
-                    under_way.sent(client, now_ns=now_ns)
+                    in_flight.sent(client, now_ns=now_ns)
                     versions.append(waiting[client])
                 else:
-                    under_way.forget(client)
+                    in_flight.forget(client)
             due += [(name, DropRecords(versions=part)) for part in in_parts(versions)]
         return due
 
@@ -206,7 +202,7 @@ class Drops:
         elif self._due_ns is not None:
             self._due_ns = min(self._due_ns, self._scanned_ns + _GATHER_NS)
 
-    def _is_handed_over(self, client: ClientId, live: Collection[GatewayName], now_ns: int) -> bool:
+    def _may_drop(self, client: ClientId, live: Collection[GatewayName], now_ns: int) -> bool:
         """Return False while a client's drop must wait for the new owner."""
         successor, due_ns = self._successors.get(client, (None, 0))
         return successor is None or (now_ns >= due_ns and successor in live)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from gossipsa.identifiers import ClientId
 
-UNDER_WAY_MAX = 1_024
+IN_FLIGHT_MAX = 1_024
 """Window for short per-client messages, such as drops. Further clients wait."""
 _MANY = 8
 """Retransmitting fewer clients than this is cheap, and causes no backoff."""

@@ -77,40 +77,40 @@ class OwnedRecord(msgspec.Struct, gc=False):
     def acknowledged_by(self) -> tuple[GatewayInstance, ...]:
         """Return the replicas that have the latest version."""
         sequence = self.record.sequence
-        return tuple(holder for holder, copy in self.copies.items() if copy.acknowledged == sequence)
+        return tuple(replica for replica, copy in self.copies.items() if copy.acknowledged == sequence)
 
     def with_whole_state(self) -> tuple[GatewayInstance, ...]:
         """Return the replicas that have the latest version, except for its replicas and message IDs."""
-        return tuple(holder for holder, copy in self.copies.items() if copy.acknowledged >= self.since)
+        return tuple(replica for replica, copy in self.copies.items() if copy.acknowledged >= self.since)
 
-    def takers(self) -> tuple[GatewayInstance, ...]:
+    def standbys(self) -> tuple[GatewayInstance, ...]:
         """Return the replicas that have the latest version and could take the client over."""
-        return tuple(holder for holder in self.acknowledged_by() if holder not in self.refusals)
+        return tuple(replica for replica in self.acknowledged_by() if replica not in self.refusals)
 
-    def could_be_taken_by(self, holder: GatewayInstance) -> bool:
-        """Return whether a gateway is among `takers`."""
-        copy = self.copies.get(holder)
-        return copy is not None and copy.acknowledged == self.record.sequence and holder not in self.refusals
+    def could_be_taken_by(self, replica: GatewayInstance) -> bool:
+        """Return whether a gateway is among `standbys`."""
+        copy = self.copies.get(replica)
+        return copy is not None and copy.acknowledged == self.record.sequence and replica not in self.refusals
 
-    def lacks_numbers(self, holder: GatewayInstance) -> bool:
+    def lacks_numbers(self, replica: GatewayInstance) -> bool:
         """True if a replica would have to replace a key before it could send to the client."""
-        copy = self.copies.get(holder)
+        copy = self.copies.get(replica)
         return copy is not None and any(map(copy.lacks_numbers, self.record.keys))
 
-    def is_endangered_at(self, holder: GatewayInstance) -> bool:
+    def is_endangered_at(self, replica: GatewayInstance) -> bool:
         """True if a replica's lack of numbers could cost the client its session."""
-        return self.lacks_numbers(holder) and not self.record.is_rekeyed_on_waking
+        return self.lacks_numbers(replica) and not self.record.is_rekeyed_on_waking
 
-    def note_lanes(self, holder: GatewayInstance, outbound_spi: int, book: LaneBook) -> None:
+    def note_lanes(self, replica: GatewayInstance, outbound_spi: int, book: LaneBook) -> None:
         """Record a replica's report of its lanes, and forget those about replaced keys."""
-        if (copy := self.copies.get(holder)) is not None:
+        if (copy := self.copies.get(replica)) is not None:
             current = {spi: each for spi, each in copy.reported.items() if self.record.ceiling_of(spi)}
             copy.reported = {**current, outbound_spi: book}
 
     def usable_copies(self) -> int:
-        """Return the number of `takers`."""
+        """Return the number of `standbys`."""
         if self.refusals:
-            return len(self.takers())
+            return len(self.standbys())
         return [copy.acknowledged for copy in self.copies.values()].count(self.record.sequence)
 
     def obstacle(self) -> IneligibleReason | None:
@@ -118,9 +118,13 @@ class OwnedRecord(msgspec.Struct, gc=False):
 
         None means that the client can fail over, or that this is not known yet.
         """
-        if not self.refusals or not self.copies or not all(holder in self.refusals for holder in self.copies):
+        if (
+            not self.refusals
+            or not self.copies
+            or not all(replica in self.refusals for replica in self.copies)
+        ):
             return None
-        first = next(holder for holder in self.record.replicas if holder in self.copies)
+        first = next(replica for replica in self.record.replicas if replica in self.copies)
         return IneligibleReason.of(self.refusals[first])
 
     def amendment(self) -> Amendment:

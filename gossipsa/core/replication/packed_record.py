@@ -12,7 +12,7 @@ from collections.abc import Mapping
 import msgspec
 
 from gossipsa.core.model.record import (
-    BROUGHT,
+    TICKET_SEQUENCE,
     ClientRecord,
     KeyNumbers,
     Version,
@@ -96,9 +96,9 @@ class PackedRecord(msgspec.Struct, gc=False):
         return (self.epoch, self.sequence)
 
     @property
-    def is_brought(self) -> bool:
-        """As `ClientRecord.is_brought`."""
-        return self.sequence == BROUGHT
+    def is_from_ticket(self) -> bool:
+        """As `ClientRecord.is_from_ticket`."""
+        return self.sequence == TICKET_SEQUENCE
 
     @property
     def keys(self) -> tuple[KeyNumbers, ...]:
@@ -186,19 +186,19 @@ class LatelyRead:
         self._records_max = records_max
         self._records: OrderedDict[ClientId, tuple[tuple[object, ...], ClientRecord]] = OrderedDict()
 
-    def unpack(self, client: ClientId, kept: PackedRecord) -> ClientRecord:
+    def unpack(self, client: ClientId, copy: PackedRecord) -> ClientRecord:
         """Return the decoded record. Stale entries are detected here, so writers need not invalidate them."""
         known = self._records.get(client)
-        if known is not None and known[0][0] is kept.data and known[0] == kept.parts_by_themselves():
+        if known is not None and known[0][0] is copy.data and known[0] == copy.parts_by_themselves():
             return known[1]
-        record = kept.unpack()
-        self.note(client, kept, record)
+        record = copy.unpack()
+        self.note(client, copy, record)
         return record
 
-    def note(self, client: ClientId, kept: PackedRecord, record: ClientRecord) -> None:
+    def note(self, client: ClientId, copy: PackedRecord, record: ClientRecord) -> None:
         """Cache a record whose decoded form is at hand."""
         self._records.pop(client, None)
-        self._records[client] = (kept.parts_by_themselves(), record)
+        self._records[client] = (copy.parts_by_themselves(), record)
         if len(self._records) > self._records_max:
             self._records.popitem(last=False)
 

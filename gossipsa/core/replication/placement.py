@@ -30,7 +30,7 @@ _EXPONENT_MAX = 500.0
 class Candidate(msgspec.Struct, frozen=True, kw_only=True):
     """A live gateway that may become a replica."""
 
-    holder: GatewayInstance
+    instance: GatewayInstance
     round_trip_ns: int
     site: str
     zone: str
@@ -47,7 +47,7 @@ class Candidate(msgspec.Struct, frozen=True, kw_only=True):
 class _RatedCandidate(msgspec.Struct, frozen=True, kw_only=True):
     """A candidate reduced to the inputs of placement. Equal inputs give the same placement."""
 
-    holder: GatewayInstance
+    instance: GatewayInstance
     site: str
     zone: str
     distance_ns: int
@@ -59,7 +59,7 @@ class _RatedCandidate(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def name(self) -> GatewayName:
-        return self.holder.gateway
+        return self.instance.gateway
 
 
 class Placement:
@@ -88,7 +88,7 @@ class Placement:
             self._rated = suitors
             self._draws.keep(
                 {suitor.name for suitor in suitors},
-                firsts={candidate.holder.gateway for candidate in candidates},
+                firsts={candidate.instance.gateway for candidate in candidates},
             )
             chosen = list(self._choose_for_all(suitors))
             self._shards = tuple(replicas for replicas, _ in chosen)
@@ -102,8 +102,8 @@ class Placement:
         fit = [candidate for candidate in able if not candidate.draining] or able
         full = _overloaded(fit, load_percent_max=self._settings.load_percent_max)
         distances_ns = {
-            candidate.holder.gateway: self._distances.distance_ns(
-                candidate.holder.gateway, candidate.round_trip_ns
+            candidate.instance.gateway: self._distances.distance_ns(
+                candidate.instance.gateway, candidate.round_trip_ns
             )
             for candidate in fit
         }
@@ -111,19 +111,19 @@ class Placement:
         # Break ties by a per-owner hash. Ordering by name would make all owners choose the same gateways.
         fit.sort(
             key=lambda candidate: (
-                distances_ns[candidate.holder.gateway],
-                -self._draws.first(candidate.holder.gateway),
+                distances_ns[candidate.instance.gateway],
+                -self._draws.first(candidate.instance.gateway),
             )
         )
         return tuple(
             _RatedCandidate(
-                holder=candidate.holder,
+                instance=candidate.instance,
                 site=candidate.site,
                 zone=candidate.zone,
-                distance_ns=distances_ns[candidate.holder.gateway],
+                distance_ns=distances_ns[candidate.instance.gateway],
                 capacity=candidate.capacity,
                 suspected=candidate.suspected,
-                overloaded=candidate.holder in full,
+                overloaded=candidate.instance in full,
             )
             for candidate in self._nearest(fit)
         )
@@ -169,13 +169,13 @@ class Placement:
             tuple[tuple[int, ...], tuple[GatewayInstance, ...]],
             tuple[tuple[GatewayInstance, ...], tuple[GatewayInstance, ...]],
         ] = {}
-        holders_matter = any(suitor.suspected or suitor.overloaded for suitor in suitors)
+        current_matters = any(suitor.suspected or suitor.overloaded for suitor in suitors)
         indexes = range(len(suitors))
         for shard, scores in enumerate(
             zip(*scores_by_suitor, strict=True) if suitors else [()] * SHARD_COUNT
         ):
             order = tuple(sorted(indexes, key=scores.__getitem__, reverse=True))
-            current = self._shards[shard] if holders_matter else ()
+            current = self._shards[shard] if current_matters else ()
             found = known.get((order, current))
             if found is None:
                 found = known[order, current] = self._choose_for([suitors[index] for index in order], current)
@@ -185,7 +185,7 @@ class Placement:
         self, suitors: list[_RatedCandidate], current: tuple[GatewayInstance, ...]
     ) -> tuple[tuple[GatewayInstance, ...], tuple[GatewayInstance, ...]]:
         """Choose one shard's replicas and reserves from candidates sorted by descending score."""
-        left = [suitor for suitor in suitors if not suitor.suspected or suitor.holder in current]
+        left = [suitor for suitor in suitors if not suitor.suspected or suitor.instance in current]
         zones, sites = [self._zone], [self._site]
         chosen: list[_RatedCandidate] = []
         while left and len(chosen) < self._settings.replicas:
@@ -193,7 +193,7 @@ class Placement:
                 (
                     # Zone diversity outranks load, because two copies in one zone can fail together.
                     not each.zone or each.zone not in zones,
-                    not each.overloaded or each.holder in current,
+                    not each.overloaded or each.instance in current,
                     not each.site or each.site not in sites,
                 )
                 for each in left
@@ -204,7 +204,7 @@ class Placement:
             sites.append(best.site)
         chosen.sort(key=lambda each: (each.distance_ns, suitors.index(each)))
         left.sort(key=attrgetter("overloaded"))
-        return tuple([each.holder for each in chosen]), tuple([each.holder for each in left])
+        return tuple([each.instance for each in chosen]), tuple([each.instance for each in left])
 
     def _weight(self, suitor: _RatedCandidate) -> float:
         damping = min(suitor.distance_ns / self._settings.distance_scale_ns, _EXPONENT_MAX)
@@ -216,7 +216,7 @@ def _overloaded(candidates: list[Candidate], *, load_percent_max: int) -> frozen
     records = sum(candidate.records for candidate in candidates)
     capacity = sum(candidate.capacity for candidate in candidates)
     return frozenset(
-        candidate.holder
+        candidate.instance
         for candidate in candidates
         if (candidate.records - _RECORDS_SLACK) * capacity * 100
         > records * candidate.capacity * load_percent_max

@@ -9,7 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.core.model.replication_messages import RecallRecords, ReturnRecords
+from gossipsa.core.model.replication_messages import RequestRecords, ReturnRecords
 from gossipsa.core.model.shards import SHARD_COUNT
 from gossipsa.identifiers import ClientId, GatewayName
 
@@ -89,7 +89,7 @@ class RecoveryRequester:
             for question in self._requests.values():
                 question.due_ns = 0
 
-    def stood_still(self, late_ns: int) -> None:
+    def stalled(self, late_ns: int) -> None:
         """Extend the deadlines after this process stalled for `late_ns` and could not receive answers."""
         self._discovery_ends_ns = min(self._discovery_ends_ns + late_ns, self._hard_deadline_ns)
         self._ends_ns = min(self._ends_ns + late_ns, self._hard_deadline_ns)
@@ -98,7 +98,7 @@ class RecoveryRequester:
         """Stop asking a gateway that has failed or left."""
         self._requests.pop(name, None)
 
-    def take_questions(self, *, now_ns: int) -> tuple[tuple[GatewayName, RecallRecords], ...]:
+    def take_questions(self, *, now_ns: int) -> tuple[tuple[GatewayName, RequestRecords], ...]:
         """Return the requests that are due, with their destinations."""
         due = []
         for name, question in self._requests.items():
@@ -106,7 +106,7 @@ class RecoveryRequester:
                 question.asked_ns = question.asked_ns or now_ns
                 question.due_ns = now_ns + question.wait_ns
                 question.wait_ns = min(2 * question.wait_ns, _WAIT_MAX_NS)
-                due.append((name, RecallRecords(shard=question.shard)))
+                due.append((name, RequestRecords(shard=question.shard)))
         return tuple(due)
 
     def hear(self, sender: GatewayName, message: ReturnRecords, *, now_ns: int) -> int:

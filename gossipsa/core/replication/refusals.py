@@ -29,18 +29,18 @@ class Refusals:
         """Gateways that refused a client."""
         self._capabilities_changed: dict[GatewayInstance, None] = {}
         """Gateways whose capabilities changed. Refused clients without a copy there may be tried again."""
-        self._live_holders: frozenset[GatewayInstance] = frozenset()
+        self._live_instances: frozenset[GatewayInstance] = frozenset()
         self._live: frozenset[GatewayName] = frozenset()
         self._reserves: ShardMap = NOWHERE
 
-    def note(self, owned: OwnedRecord, holder: GatewayInstance, reason: str) -> bool:
+    def note(self, owned: OwnedRecord, replica: GatewayInstance, reason: str) -> bool:
         """Record a gateway's refusal, or clear it if `reason` is empty. Return True if anything changed."""
-        if owned.refusals.get(holder, "") == reason:
+        if owned.refusals.get(replica, "") == reason:
             return False
-        refusals = {each: why for each, why in owned.refusals.items() if each != holder}
+        refusals = {each: why for each, why in owned.refusals.items() if each != replica}
         if reason:
-            refusals[holder] = reason
-            self._refusers[holder] = None
+            refusals[replica] = reason
+            self._refusers[replica] = None
         owned.refusals = refusals
         if refusals:
             self._clients[owned.record.client] = owned
@@ -52,41 +52,41 @@ class Refusals:
         """Forget a client that is no longer ours or has a new record."""
         self._clients.pop(client, None)
 
-    def demand_anew(self, owned: OwnedRecord) -> None:
+    def demands_changed(self, owned: OwnedRecord) -> None:
         """Clear non-replicas' refusals after a client's requirements changed. Replicas recheck on their
         own."""
-        for holder in [holder for holder in owned.refusals if holder not in owned.copies]:
-            self.note(owned, holder, "")
+        for replica in [replica for replica in owned.refusals if replica not in owned.copies]:
+            self.note(owned, replica, "")
 
     # Retrying refused clients. There may be very many, so each is reviewed when it is next placed.
 
     def place(self, *, alive: frozenset[GatewayInstance], reserves: ShardMap) -> Iterable[int]:
         """Update the live gateways and the reserves. Return the shards that must be placed again."""
-        self._live_holders, self._live = alive, frozenset(holder.gateway for holder in alive)
+        self._live_instances, self._live = alive, frozenset(replica.gateway for replica in alive)
         before, self._reserves = self._reserves, reserves
         if not self._clients:
             return ()
         renewed = list(filter(self._has_restarted, self._refusers))
-        for holder in renewed:
-            del self._refusers[holder]
+        for replica in renewed:
+            del self._refusers[replica]
         if not renewed and reserves == before:
             return ()
         return {shard for shard in self._shards() if renewed or reserves[shard] != before[shard]}
 
-    def hear_of_new_means(self, holder: GatewayInstance) -> Iterable[int]:
+    def hear_of_new_capabilities(self, replica: GatewayInstance) -> Iterable[int]:
         """Note that a gateway's capabilities changed. Return the shards that must be placed again."""
-        if holder not in self._refusers:
+        if replica not in self._refusers:
             return ()
-        self._capabilities_changed[holder] = None
+        self._capabilities_changed[replica] = None
         return self._shards()
 
     def review(self, owned: OwnedRecord) -> None:
         """Clear those refusals of a client that may be out of date."""
-        for holder in tuple(owned.refusals):
-            if self._has_restarted(holder) or (
-                holder in self._capabilities_changed and holder not in owned.copies
+        for replica in tuple(owned.refusals):
+            if self._has_restarted(replica) or (
+                replica in self._capabilities_changed and replica not in owned.copies
             ):
-                self.note(owned, holder, "")
+                self.note(owned, replica, "")
 
     def all_placed(self) -> None:
         """Note that all affected clients have been reviewed."""
@@ -102,14 +102,14 @@ class Refusals:
         if owned is None:
             return replicas
         refusals = owned.refusals
-        able = [holder for holder in replicas if holder not in refusals]
+        able = [replica for replica in replicas if replica not in refusals]
         lacking = self._copies - len(able)
         if lacking > 0 and not any(IneligibleReason.of(reason).is_inherent for reason in refusals.values()):
-            able += [holder for holder in self._reserves[shard] if holder not in refusals][:lacking]
-        return (*able, *(holder for holder in replicas if holder in refusals))
+            able += [replica for replica in self._reserves[shard] if replica not in refusals][:lacking]
+        return (*able, *(replica for replica in replicas if replica in refusals))
 
-    def _has_restarted(self, holder: GatewayInstance) -> bool:
-        return holder not in self._live_holders and holder.gateway in self._live
+    def _has_restarted(self, replica: GatewayInstance) -> bool:
+        return replica not in self._live_instances and replica.gateway in self._live
 
     def _shards(self) -> set[int]:
         """Return the shards in which refused clients are placed."""

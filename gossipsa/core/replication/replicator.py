@@ -77,7 +77,7 @@ class Replicator:
     Attributes:
         index: lookup of owned clients by SPI, address and peer.
         lack: clients with too few acknowledged, usable copies of their latest version.
-        immovable: clients that no gateway could take over. They do not count as under-replicated.
+        unprotected: clients that no gateway could take over. They do not count as under-replicated.
     """
 
     def __init__(
@@ -105,7 +105,7 @@ class Replicator:
         self._deliveries: dict[GatewayInstance, Delivery] = {}
         """One send queue for each current or future replica."""
         self.lack = UnderReplicated(wanted=settings.replicas)
-        self.immovable = UnprotectedClients()
+        self.unprotected = UnprotectedClients()
         self._refusals = Refusals(copies=settings.replicas)
         self._touched: dict[ClientId, None] = {}
         self._changed: dict[ClientId, ClientRecord | None] = {}
@@ -126,8 +126,8 @@ class Replicator:
         self._drops = Drops(repeat_ns=2 * settings.resend_interval_ns)
         self._live: set[GatewayName] = set()
         self._last: frozenset[GatewayName] = frozenset()
-        self._live_holders: frozenset[GatewayInstance] = frozenset()
-        self._emptied: frozenset[GatewayInstance] = frozenset()
+        self._live_instances: frozenset[GatewayInstance] = frozenset()
+        self._draining: frozenset[GatewayInstance] = frozenset()
         self._leaving: frozenset[GatewayInstance] = frozenset()
         """Dead replicas whose copies are being written off. `_to_place` includes every affected shard."""
         self._to_place: dict[int, None] = {}
@@ -178,17 +178,17 @@ class Replicator:
         return news
 
     def standbys(self, owned: OwnedRecord) -> tuple[GatewayInstance, ...]:
-        """Return `OwnedRecord.takers` for predictions, which must not flicker with every update."""
+        """Return `OwnedRecord.standbys` for predictions, which must not flicker with every update."""
         if not self.lack.has_just_changed(owned.record.client):
-            return owned.takers()
-        copied = (holder for holder, copy in owned.copies.items() if copy.acknowledged)
-        return tuple(holder for holder in copied if holder not in owned.refusals)
+            return owned.standbys()
+        copied = (replica for replica, copy in owned.copies.items() if copy.acknowledged)
+        return tuple(replica for replica in copied if replica not in owned.refusals)
 
     def copies(self) -> dict[int, int]:
         """Return a histogram of clients by usable, acknowledged copies, capped at the configured number."""
         counts = Counter({number: count for number, (count, _) in self.lack.by_copies().items()})
-        counts[0] += len(self.immovable)
-        counts[self._settings.replicas] += len(self._owned) - len(self.lack) - len(self.immovable)
+        counts[0] += len(self.unprotected)
+        counts[self._settings.replicas] += len(self._owned) - len(self.lack) - len(self.unprotected)
         return dict(sorted((+counts).items()))
 
     def replicas_of(self, client: ClientId) -> tuple[GatewayInstance, ...]:
@@ -197,11 +197,11 @@ class Replicator:
         shard = owned.placed_in if owned is not None else shard_of(client, owner=self._me.gateway)
         return self._wanted(client, shard, owned.record.state if owned is not None else None)
 
-    def place_together(self, takers: Mapping[IpAddress, tuple[GatewayInstance, ...]]) -> None:
+    def place_together(self, standbys: Mapping[IpAddress, tuple[GatewayInstance, ...]]) -> None:
         """Set the standbys of each service address. They become the first replicas of its clients, in
         order."""
-        if takers != self._address_standbys:
-            self._address_standbys = takers
+        if standbys != self._address_standbys:
+            self._address_standbys = standbys
             self._to_place.update(dict.fromkeys(range(SHARD_COUNT)))
 
     def place_last(self, gateways: frozenset[GatewayName]) -> None:
@@ -210,12 +210,12 @@ class Replicator:
             self._last = gateways
             self._to_place.update(dict.fromkeys(range(SHARD_COUNT)))
 
-    def invite(self, client: ClientId, holder: GatewayInstance) -> None:
+    def invite(self, client: ClientId, replica: GatewayInstance) -> None:
         """Add a live gateway as an extra replica (a guest) of an owned client, last in takeover order."""
         owned = self._owned.get(client)
         # mark: failback-target-invited
-        if owned is not None and self._guests.get(client) != holder:
-            self._guests[client] = holder
+        if owned is not None and self._guests.get(client) != replica:
+            self._guests[client] = replica
             self._place_one(owned, {*owned.copies, *self.replicas_of(client)})
 
     def dismiss_guests(self) -> None:
@@ -239,7 +239,7 @@ class Replicator:
             home=home or self._me.gateway,
             # A new client is reported before any request is sent to it, so a nonzero ID marks an older
             # IKE_SA. So does a CHILD_SA with unknown keys.
-            found_ike_sa=state.ike_sa.spis
+            adopted_ike_sa=state.ike_sa.spis
             if state.ike_sa.message_id_initiator or state.discrepancy
             else None,
         )
@@ -286,19 +286,19 @@ class Replicator:
         if record.home not in ("", self._me.gateway):
             self._away[record.client] = None
             self._away_news.append((record.client, True))
-        for holder in replicas:
-            owned.copies[holder] = Copy(has_lanes=holder in record.replicas)
-            self._drops.cancel(holder.gateway, record.client)
+        for replica in replicas:
+            owned.copies[replica] = Copy(has_lanes=replica in record.replicas)
+            self._drops.cancel(replica.gateway, record.client)
         self._touch(owned)
         if owned.former:
             self._succeeded[record.client] = None
         return owned
 
-    def change(self, client: ClientId, state: ClientState, *, is_found: bool = False) -> OwnedRecord | None:
+    def change(self, client: ClientId, state: ClientState, *, is_adopted: bool = False) -> OwnedRecord | None:
         """Update an owned client's state. Return None if the client is not owned or nothing changed.
 
         Args:
-            is_found: new keys in `state` may predate this instance. Their creator and lane grants are
+            is_adopted: new keys in `state` may predate this instance. Their creator and lane grants are
                 unknown, so we grant no lanes for them, and they are rekeyed soon.
         """
         owned = self._owned.get(client)
@@ -319,19 +319,19 @@ class Replicator:
             self._away_news.append((client, True))
         placed_in = self._place_of_peer(client, state, owned.placed_in)
         before = set(key_ids(owned.record))
-        creator = GatewayInstance(self._me.gateway, _UNKNOWN_BOOT) if is_found else self._me
+        creator = GatewayInstance(self._me.gateway, _UNKNOWN_BOOT) if is_adopted else self._me
         record = self._with_keys(msgspec.structs.replace(owned.record, state=state), state, creator)
         if current.spis != owned.record.state.ike_sa.spis or not before.issuperset(key_ids(record)):
             # Only the client can have negotiated new keys.
             record = msgspec.structs.replace(record, presumed=None)
-        if is_found:
+        if is_adopted:
             for copy in owned.copies.values():
                 copy.has_lanes = False
         for key in sorted(before - set(key_ids(record))):
             self._ledger.burn(key)
         spis = {child.outbound_spi for child in state.children}
         if owned.refusals and demands_of(state) != demands_of(owned.record.state):
-            self._refusals.demand_anew(owned)
+            self._refusals.demands_changed(owned)
             self._to_place[owned.placed_in] = None
         if owned.in_use:
             owned.in_use = {spi: numbers for spi, numbers in owned.in_use.items() if spi in spis}
@@ -358,12 +358,12 @@ class Replicator:
         owned = self._owned[client]
         self._bump(owned, owned.record.with_ceilings(ceilings))
 
-    def note_obeyed(self, client: ClientId, redirect: SentRequest) -> None:
+    def note_confirmed(self, client: ClientId, redirect: SentRequest) -> None:
         """Record that an owned client has confirmed one of our redirects."""
         owned = self._owned.get(client)
         if owned is None or owned.record.state.ike_sa.spis != redirect.spis:
             return
-        confirmed = owned.record.obeyed
+        confirmed = owned.record.last_confirmed
         if confirmed is None or redirect.message_id >= confirmed.message_id:
             self._bump(owned, msgspec.structs.replace(owned.record, last_redirect=redirect, presumed=None))
 
@@ -443,7 +443,7 @@ class Replicator:
             return None
         self._changed.setdefault(client, owned.record)
         self.index.replace(client, owned.record.state, None)
-        heirs = tuple(holder.gateway for holder in owned.record.replicas)
+        heirs = tuple(replica.gateway for replica in owned.record.replicas)
         if successor is not None:
             heirs = (successor, *heirs)
         for key in owned.record.keys:
@@ -459,7 +459,7 @@ class Replicator:
         self._placed_in[owned.placed_in].pop(client, None)
         self._guests.pop(client, None)
         self.lack.forget(client)
-        self.immovable.forget(client)
+        self.unprotected.forget(client)
         self._refusals.forget(client)
         self._touched.pop(client, None)
         if client in self._away:
@@ -467,29 +467,29 @@ class Replicator:
             self._away_news.append((client, False))
         self._stop_waiting(client)
         # Include former replicas: they may not know that we own the client, and only we know of them.
-        holders = dict.fromkeys((*(holder.gateway for holder in owned.copies), *owned.former))
+        replicas = dict.fromkeys((*(replica.gateway for replica in owned.copies), *owned.former))
         if is_released:
-            self.release(client, holders)
+            self.release(client, replicas)
         else:
-            for name in holders:
+            for name in replicas:
                 self._drops.add(name, RecordVersion.of(owned.record))
-        if successor is not None and holders:
+        if successor is not None and replicas:
             self._drops.wait_for(client, successor, now_ns=now_ns)
         return owned.record
 
-    def release(self, client: ClientId, holders: Iterable[GatewayName] = ()) -> None:
+    def release(self, client: ClientId, replicas: Iterable[GatewayName] = ()) -> None:
         """Leave a client that we no longer own or have state for to the gateways that hold a copy."""
-        self._released_to.update(holders)
+        self._released_to.update(replicas)
         self._released[client] = self._flushed_ns
         self._has_released = True
         if len(self._released) > DROPS_MAX:
             del self._released[next(iter(self._released))]
 
     def drop_superseded(
-        self, record: ClientRecord, holders: Iterable[GatewayName], owner: GatewayName
+        self, record: ClientRecord, replicas: Iterable[GatewayName], owner: GatewayName
     ) -> None:
         """Have gateways drop an earlier instance's record, once its new owner has had time to replicate."""
-        for name in holders:
+        for name in replicas:
             self._drops.add(name, RecordVersion.of(record))
             self._drops.wait_for(record.client, owner, now_ns=self._flushed_ns)
 
@@ -522,11 +522,11 @@ class Replicator:
         *,
         alive: Iterable[GatewayInstance],
         reserves: ShardMap = NOWHERE,
-        emptied: Iterable[GatewayInstance] = (),
+        draining: Iterable[GatewayInstance] = (),
     ) -> int:
         """Set the replicas of each shard. New replicas are added before live old ones are removed (rule R6).
 
-        `reserves` are tried for clients that a replica refuses. Draining gateways (`emptied`) lose their
+        `reserves` are tried for clients that a replica refuses. Draining gateways (`draining`) lose their
         surplus copies even if that leaves a client with fewer.
 
         With many clients, later calls of `tick` do most of the work, so that other tasks can run in between.
@@ -534,24 +534,24 @@ class Replicator:
         Returns:
             The number of shards whose replicas changed.
         """
-        live_before, self._live_holders = self._live_holders, frozenset(alive)
-        self._live = {holder.gateway for holder in self._live_holders}
-        before, self._emptied = self._emptied, frozenset(emptied)
+        live_before, self._live_instances = self._live_instances, frozenset(alive)
+        self._live = {replica.gateway for replica in self._live_instances}
+        before, self._draining = self._draining, frozenset(draining)
         self._to_place.update(
-            dict.fromkeys(self._refusals.place(alive=self._live_holders, reserves=reserves))
+            dict.fromkeys(self._refusals.place(alive=self._live_instances, reserves=reserves))
         )
         moved = [shard for shard in range(SHARD_COUNT) if shards[shard] != self._shards[shard]]
         self._shards = shards
-        for client in [each for each, guest in self._guests.items() if guest not in self._live_holders]:
+        for client in [each for each, guest in self._guests.items() if guest not in self._live_instances]:
             del self._guests[client]
         dead = frozenset(self._dead())
         # Revisit all shards if a gateway has just died or begun to drain, since it may hold leftover copies
         # of any shard, or if a standby of a service address has joined, since it replicates all clients of
         # that address.
-        came = self._live_holders - live_before
+        came = self._live_instances - live_before
         is_known = (
             dead <= self._leaving
-            and self._emptied <= before
+            and self._draining <= before
             and all(came.isdisjoint(standbys) for standbys in self._address_standbys.values())
         )
         self._to_place.update(dict.fromkeys(moved if is_known else range(SHARD_COUNT)))
@@ -596,8 +596,8 @@ class Replicator:
         if record.counters == before:
             return False
         owned.record = record
-        for holder in owned.copies:
-            self._delivery(holder).counters.add(client)
+        for replica in owned.copies:
+            self._delivery(replica).counters.add(client)
         return received_by(before) < received_by(record.counters)
 
     def hear_acknowledgement(
@@ -633,8 +633,8 @@ class Replicator:
 
     def hear_verdicts(self, sender: GatewayInstance, message: TellVerdicts) -> None:
         """Process a replica's report of which clients it could take over."""
-        if message.has_new_means:
-            self._to_place.update(dict.fromkeys(self._refusals.hear_of_new_means(sender)))
+        if message.has_new_capabilities:
+            self._to_place.update(dict.fromkeys(self._refusals.hear_of_new_capabilities(sender)))
         for verdict in message.verdicts:
             owned = self._owned.get(verdict.client)
             if (
@@ -656,67 +656,67 @@ class Replicator:
 
     def has_copies_at(self, gateway: GatewayName) -> bool:
         """Return True if a gateway holds copies of our records or is about to get some."""
-        return any(holder.gateway == gateway for holder in self._deliveries)
+        return any(replica.gateway == gateway for replica in self._deliveries)
 
     # Used by audits.
 
-    def holders(self) -> tuple[GatewayInstance, ...]:
+    def replicas(self) -> tuple[GatewayInstance, ...]:
         """Return the live replicas of our records, and of the clients that we have released.
 
         Only an audit shows that a replica has missed a release, or that the new owner does not know of it.
         """
-        holders = [holder for holder in self._deliveries if holder.gateway in self._live]
+        replicas = [replica for replica in self._deliveries if replica.gateway in self._live]
         if self._released_to:
-            holders += sorted(each for each in self._live_holders if each.gateway in self._released_to)
-        return tuple(dict.fromkeys(holders))
+            replicas += sorted(each for each in self._live_instances if each.gateway in self._released_to)
+        return tuple(dict.fromkeys(replicas))
 
-    def settled_records(self, holder: GatewayInstance, shard: int) -> Iterator[ClientRecord]:
+    def settled_records(self, replica: GatewayInstance, shard: int) -> Iterator[ClientRecord]:
         """Yield the records of a shard whose latest version a replica has acknowledged."""
         for client in self._in_shard[shard]:
             owned = self._owned[client]
-            copy = owned.copies.get(holder)
+            copy = owned.copies.get(replica)
             if copy is not None and copy.acknowledged == owned.record.sequence:
                 yield owned.record
 
-    def versions_sent(self, holder: GatewayInstance, shard: int) -> Iterator[RecordVersion]:
+    def versions_sent(self, replica: GatewayInstance, shard: int) -> Iterator[RecordVersion]:
         """Yield the versions that a replica will hold for a shard once everything in flight has arrived."""
         for client in self._in_shard[shard]:
             owned = self._owned[client]
-            copy = owned.copies.get(holder)
+            copy = owned.copies.get(replica)
             if copy is not None and (sequence := max(copy.sent, copy.acknowledged)):
                 yield RecordVersion(client=client, epoch=owned.record.epoch, sequence=sequence)
 
     # mark: missing-copy-resent
-    def send_again(self, holder: GatewayInstance, clients: Iterable[ClientId]) -> None:
+    def send_again(self, replica: GatewayInstance, clients: Iterable[ClientId]) -> None:
         """Resend records that a replica lacks or holds in another version, despite its acknowledgements."""
         for client in clients:
             owned = self._owned.get(client)
-            copy = owned.copies.get(holder) if owned is not None else None
+            copy = owned.copies.get(replica) if owned is not None else None
             if copy is not None:
                 copy.acknowledged = 0
                 self._touched[client] = None
-                self._delivery(holder).add(client)
+                self._delivery(replica).add(client)
 
-    def drop_if_superfluous(self, holder: GatewayInstance, version: RecordVersion) -> bool:
+    def drop_if_superfluous(self, replica: GatewayInstance, version: RecordVersion) -> bool:
         """Have a replica drop a record from one of this instance's epochs, unless it should hold the record.
 
         Returns:
             True if a drop was queued.
         """
         owned = self._owned.get(version.client)
-        is_wanted = owned is not None and holder in owned.copies
+        is_wanted = owned is not None and replica in owned.copies
         if version.epoch.boot != self._me.boot or is_wanted:
             return False
-        self._drops.add(holder.gateway, version)
+        self._drops.add(replica.gateway, version)
         return True
 
-    def surplus_at(self, holder: GatewayInstance) -> int:
+    def surplus_at(self, replica: GatewayInstance) -> int:
         """Estimate how many superfluous records a replica may hold."""
-        return len(self._released) + self._drops.count_at(holder.gateway)
+        return len(self._released) + self._drops.count_at(replica.gateway)
 
-    def has_caught_up(self, holder: GatewayInstance) -> bool:
+    def has_caught_up(self, replica: GatewayInstance) -> bool:
         """Return False while placement is in progress or a replica has a large backlog."""
-        delivery = self._deliveries.get(holder)
+        delivery = self._deliveries.get(replica)
         return not self._to_place and (delivery is None or len(delivery) <= _BEHIND_MAX)
 
     def tick(self) -> None:
@@ -731,13 +731,13 @@ class Replicator:
         for client in self._touched:
             self._note_copies(self._owned[client], now_ns=now_ns)
         self._touched.clear()
-        for holder, delivery in self._deliveries.items():
+        for replica, delivery in self._deliveries.items():
             clients = delivery.take_due(is_beside_claims=is_taking_over, now_ns=now_ns)
             if clients:
-                self._tell(holder, clients, out)
+                self._tell(replica, clients, out)
             counted = delivery.counters.take_due(now_ns=now_ns)
             if counted:
-                self._send_counters(holder, counted, out)
+                self._send_counters(replica, counted, out)
         for name, message in self._drops.take_due(
             self._live, lacking=self.lack.without_any, released=self._released, now_ns=now_ns
         ):
@@ -763,16 +763,16 @@ class Replicator:
             return
         lost = (*self._lost.get(gateway, ()), *self._drops.clients_at(gateway))
         self._lost[gateway] = tuple(dict.fromkeys(lost))
-        for holder in [holder for holder in self._departed if holder.gateway == gateway]:
-            del self._departed[holder]
+        for replica in [replica for replica in self._departed if replica.gateway == gateway]:
+            del self._departed[replica]
 
     def take_lost(self, replica: GatewayInstance) -> tuple[ClientId, ...]:
         """Return the owned clients whose records a gateway's previous instance may have held when it
         ended."""
         clients = dict.fromkeys(self._lost.pop(replica.gateway, ()))
-        for holder in [each for each in self._departed if each.gateway == replica.gateway]:
-            if holder != replica:
-                clients.update(dict.fromkeys(self._departed.pop(holder)))
+        for instance in [each for each in self._departed if each.gateway == replica.gateway]:
+            if instance != replica:
+                clients.update(dict.fromkeys(self._departed.pop(instance)))
         return tuple(client for client in clients if client in self._owned)
 
     def _place_of_peer(self, client: ClientId, state: ClientState, shard: int) -> int:
@@ -787,28 +787,28 @@ class Replicator:
         replicas = self._shards[shard]
         if self._address_standbys and state is not None:
             standbys = self._address_standbys.get(state.ike_sa.local.address, ())
-            first = [holder for holder in standbys if holder in self._live_holders]
+            first = [replica for replica in standbys if replica in self._live_instances]
             copies = max(len(replicas), self._settings.replicas)
             replicas = tuple(dict.fromkeys((*first, *replicas)))[:copies]
         if self._last:
-            replicas = tuple(sorted(replicas, key=lambda holder: holder.gateway in self._last))
+            replicas = tuple(sorted(replicas, key=lambda replica: replica.gateway in self._last))
         replicas = self._refusals.able_first(client, shard, replicas)
         guest = self._guests.get(client)
         return replicas if guest is None or guest in replicas else (*replicas, guest)
 
     def _note_copies(self, owned: OwnedRecord, *, now_ns: int) -> None:
-        """Update a client's entries in `lack` and `immovable`."""
+        """Update a client's entries in `lack` and `unprotected`."""
         client, obstacle = owned.record.client, owned.obstacle()
-        self.immovable.note(client, obstacle)
+        self.unprotected.note(client, obstacle)
         if obstacle is None:
             self.lack.note(client, owned.usable_copies(), now_ns=now_ns)
         else:
             self.lack.forget(client)
 
-    def _delivery(self, holder: GatewayInstance) -> Delivery:
-        delivery = self._deliveries.get(holder)
+    def _delivery(self, replica: GatewayInstance) -> Delivery:
+        delivery = self._deliveries.get(replica)
         if delivery is None:
-            delivery = self._deliveries[holder] = Delivery(self._settings)
+            delivery = self._deliveries[replica] = Delivery(self._settings)
         return delivery
 
     def _with_keys(self, record: ClientRecord, state: ClientState, creator: GatewayInstance) -> ClientRecord:
@@ -844,12 +844,12 @@ class Replicator:
     def _touch(self, owned: OwnedRecord) -> None:
         client = owned.record.client
         self._touched[client] = None
-        for holder, copy in owned.copies.items():
-            self._delivery(holder).add(client, is_whole=copy.acknowledged < owned.since)
+        for replica, copy in owned.copies.items():
+            self._delivery(replica).add(client, is_whole=copy.acknowledged < owned.since)
 
     def _dead(self) -> list[GatewayInstance]:
         """Return the replicas that are no longer alive."""
-        return [holder for holder in self._deliveries if holder not in self._live_holders]
+        return [replica for replica in self._deliveries if replica not in self._live_instances]
 
     def _place_some(self) -> None:
         placed = 0
@@ -857,11 +857,11 @@ class Replicator:
             shard = next(iter(self._to_place))
             del self._to_place[shard]
             for client in self._placed_in[shard]:
-                self._place_one(self._owned[client], self._live_holders)
+                self._place_one(self._owned[client], self._live_instances)
             placed += len(self._placed_in[shard])
         if not self._to_place:
-            for holder in self._dead():
-                del self._deliveries[holder]
+            for replica in self._dead():
+                del self._deliveries[replica]
             self._leaving = frozenset()
             self._refusals.all_placed()
 
@@ -869,31 +869,31 @@ class Replicator:
         self._touched[owned.record.client] = None
         if owned.refusals:
             self._refusals.review(owned)
-        for holder in [holder for holder in owned.copies if holder not in live]:
-            departed = self._departed.setdefault(holder, {})
+        for replica in [replica for replica in owned.copies if replica not in live]:
+            departed = self._departed.setdefault(replica, {})
             # The replica may in fact be alive and still hold its copy.
-            copy = self._dismiss(owned, holder)
+            copy = self._dismiss(owned, replica)
             if len(departed) < DROPS_MAX:
                 departed[owned.record.client] = copy
-            owned.former = tuple(dict.fromkeys((*owned.former, holder.gateway)))
+            owned.former = tuple(dict.fromkeys((*owned.former, replica.gateway)))
         wanted = self._wanted(owned.record.client, owned.placed_in, owned.record.state)
-        for holder in wanted:
-            if holder not in owned.copies:
+        for replica in wanted:
+            if replica not in owned.copies:
                 # A returning replica resumes from its old state. Its response to AmendRecords shows what it
                 # still has.
-                known = self._departed.get(holder, {}).pop(owned.record.client, None)
-                owned.copies[holder] = known or Copy()
+                known = self._departed.get(replica, {}).pop(owned.record.client, None)
+                owned.copies[replica] = known or Copy()
                 if known is not None:
                     known.forget_reports()
-                    self._delivery(holder).counters.add(owned.record.client)
-            self._drops.cancel(holder.gateway, owned.record.client)
-        replicas = wanted + tuple(holder for holder in owned.copies if holder not in wanted)
+                    self._delivery(replica).counters.add(owned.record.client)
+            self._drops.cancel(replica.gateway, owned.record.client)
+        replicas = wanted + tuple(replica for replica in owned.copies if replica not in wanted)
         if owned.record.replicas != replicas:
             self._amend(owned, msgspec.structs.replace(owned.record, replicas=replicas))
         else:
-            for holder, copy in owned.copies.items():
+            for replica, copy in owned.copies.items():
                 if max(copy.acknowledged, copy.sent) < owned.record.sequence:
-                    self._delivery(holder).add(owned.record.client)
+                    self._delivery(replica).add(owned.record.client)
         self._remove_superfluous(owned)
 
     def _remove_superfluous(self, owned: OwnedRecord) -> None:
@@ -902,36 +902,36 @@ class Replicator:
         wanted = self._wanted(record.client, owned.placed_in, record.state)
         if tuple(owned.copies) == wanted or not owned.copies.keys() - wanted:
             return
-        others = [holder for holder in owned.copies if holder not in wanted]
-        staying = [holder for holder in others if holder not in self._emptied]
+        others = [replica for replica in owned.copies if replica not in wanted]
+        staying = [replica for replica in others if replica not in self._draining]
         kept = staying[: max(0, self._settings.replicas - len(wanted))]
         if len(kept) == len(others) or any(
-            owned.copies[holder].acknowledged < record.sequence
-            for holder in wanted
-            if holder in owned.copies and holder not in owned.refusals
+            owned.copies[replica].acknowledged < record.sequence
+            for replica in wanted
+            if replica in owned.copies and replica not in owned.refusals
         ):
             return
-        for holder in [holder for holder in others if holder not in kept]:
-            self._dismiss(owned, holder)
+        for replica in [replica for replica in others if replica not in kept]:
+            self._dismiss(owned, replica)
         self._amend(owned, msgspec.structs.replace(record, replicas=(*wanted, *kept)))
 
-    def _dismiss(self, owned: OwnedRecord, holder: GatewayInstance) -> Copy:
+    def _dismiss(self, owned: OwnedRecord, replica: GatewayInstance) -> Copy:
         """Stop replicating a record to a gateway, and have it drop its copy."""
-        client, copy = owned.record.client, owned.copies.pop(holder)
-        self._delivery(holder).forget(client)
-        self._drops.add(holder.gateway, RecordVersion.of(owned.record))
-        if holder.gateway in owned.former and not copy.acknowledged:
+        client, copy = owned.record.client, owned.copies.pop(replica)
+        self._delivery(replica).forget(client)
+        self._drops.add(replica.gateway, RecordVersion.of(owned.record))
+        if replica.gateway in owned.former and not copy.acknowledged:
             # It may still have the former owner's copy, which only an announcement makes it drop.
             self._succeeded[client] = None
         return copy
 
-    def _tell(self, holder: GatewayInstance, clients: list[ClientId], out: Outbox) -> None:
+    def _tell(self, replica: GatewayInstance, clients: list[ClientId], out: Outbox) -> None:
         """Send the latest version of these records to a replica, whole or as amendments."""
         whole: list[RecordCopy] = []
         amended: dict[tuple[GatewayInstance, ...], list[Amendment]] = {}
         for client in clients:
             owned = self._owned[client]
-            record, copy = owned.record, owned.copies[holder]
+            record, copy = owned.record, owned.copies[replica]
             if copy.acknowledged >= owned.since and copy.sent < record.sequence:
                 amended.setdefault(record.replicas, []).append(owned.amendment())
             else:
@@ -939,16 +939,16 @@ class Replicator:
             copy.sent = record.sequence
         for start in range(0, len(whole), RECORDS_A_FRAME_MAX):
             part = tuple(whole[start : start + RECORDS_A_FRAME_MAX])
-            out.append((holder.gateway, PutRecords(copies=part)))
+            out.append((replica.gateway, PutRecords(copies=part)))
         for replicas, amendments in amended.items():
             for start in range(0, len(amendments), CLIENTS_A_MESSAGE_MAX):
                 these = tuple(amendments[start : start + CLIENTS_A_MESSAGE_MAX])
-                out.append((holder.gateway, AmendRecords(replicas=replicas, amendments=these)))
+                out.append((replica.gateway, AmendRecords(replicas=replicas, amendments=these)))
 
     def _forget_departed(self, gateway: GatewayName, versions: Iterable[RecordVersion]) -> None:
         """Forget a departed replica's copies once it is told to drop them, because that ends its grants."""
-        for holder, departed in self._departed.items():
-            if holder.gateway == gateway:
+        for replica, departed in self._departed.items():
+            if replica.gateway == gateway:
                 for version in versions:
                     departed.pop(version.client, None)
 
@@ -968,19 +968,19 @@ class Replicator:
         )
         return LaneGrant(outbound_spi=key.outbound_spi, lanes=lanes)
 
-    def _send_counters(self, holder: GatewayInstance, clients: Iterable[ClientId], out: Outbox) -> None:
+    def _send_counters(self, replica: GatewayInstance, clients: Iterable[ClientId], out: Outbox) -> None:
         """Send the latest counters to a replica. Clients that it has not acknowledged yet follow later."""
         updates = []
         for client in clients:
             owned = self._owned.get(client)
-            copy = owned.copies.get(holder) if owned is not None else None
+            copy = owned.copies.get(replica) if owned is not None else None
             if owned is not None and copy is not None and copy.acknowledged:
                 record = owned.record
                 updates.append(CounterUpdate(client=client, epoch=record.epoch, counters=record.counters))
-        delivery = self._deliveries[holder]
+        delivery = self._deliveries[replica]
         for start in range(0, len(updates), CLIENTS_A_MESSAGE_MAX):
             part = tuple(updates[start : start + CLIENTS_A_MESSAGE_MAX])
             self._counter_messages += 1
             told = tuple(update.client for update in part)
             delivery.counters.sent(self._counter_messages, told, now_ns=self._flushed_ns)
-            out.append((holder.gateway, UpdateCounters(number=self._counter_messages, updates=part)))
+            out.append((replica.gateway, UpdateCounters(number=self._counter_messages, updates=part)))

@@ -69,8 +69,8 @@ class RecordStore:
         return client in self._records
 
     def get(self, client: ClientId) -> ClientRecord | None:
-        kept = self._records.get(client)
-        return self._lately_read.unpack(client, kept) if kept is not None else None
+        copy = self._records.get(client)
+        return self._lately_read.unpack(client, copy) if copy is not None else None
 
     def forget_read(self) -> None:
         """Evict a batch of decoded records from the cache. Called while no client is moving."""
@@ -84,7 +84,7 @@ class RecordStore:
         return tuple(self._records)
 
     def records(self) -> Iterator[ClientRecord]:
-        return (kept.unpack() for kept in self._records.values())
+        return (copy.unpack() for copy in self._records.values())
 
     def owners(self) -> tuple[GatewayName, ...]:
         """Return the gateways whose records are stored here, in order of arrival."""
@@ -109,8 +109,8 @@ class RecordStore:
     def versions_of_shard(self, owner: GatewayName, shard: int) -> Iterator[RecordVersion]:
         """Yield the stored record versions of one of an owner's shards."""
         for client in self._of_owner.get(owner, {}).get(shard, ()):
-            kept = self._records[client]
-            yield RecordVersion(client=client, epoch=kept.epoch, sequence=kept.sequence)
+            copy = self._records[client]
+            yield RecordVersion(client=client, epoch=copy.epoch, sequence=copy.sequence)
 
     def predecessors(self, record: ClientRecord, keys: PeerKeys = ()) -> tuple[ClientRecord, ...]:
         """Return the other records of the same peer, which has reconnected or has several connections.
@@ -118,7 +118,7 @@ class RecordStore:
         Args:
             keys: the record's peer keys, if already computed.
         """
-        # For a client found in an IKE daemon, only the IKE_SA may be known so far.
+        # For a client adopted from an IKE daemon, only the IKE_SA may be known so far.
         # mark: site-matched-by-ike-sa
         same = self._of_ike_sa.of(record.state.ike_sa.spis.responder)
         found = dict.fromkeys(self._peers.with_any(keys or peer_keys(record.state)) + same)
@@ -135,11 +135,11 @@ class RecordStore:
 
     def is_unrivalled(self, client: ClientId) -> bool:
         """Return True if no other record has the client's peer, IKE_SA or one of its virtual IPs."""
-        kept = self._records[client]
+        copy = self._records[client]
         return (
-            len(self._of_ike_sa.of(kept.responder_spi)) == 1
-            and len(self._peers.with_any(kept.peer_keys)) <= 1
-            and len(self._of_address.with_any(kept.virtual_addresses)) <= 1
+            len(self._of_ike_sa.of(copy.responder_spi)) == 1
+            and len(self._peers.with_any(copy.peer_keys)) <= 1
+            and len(self._of_address.with_any(copy.virtual_addresses)) <= 1
         )
 
     @property
@@ -171,8 +171,8 @@ class RecordStore:
 
     def is_unfit(self, client: ClientId) -> bool:
         """Return True if the client's record is here but this gateway could not take the client over."""
-        kept = self.peek(client)
-        return kept is not None and bool(kept.obstacle)
+        copy = self.peek(client)
+        return copy is not None and bool(copy.obstacle)
 
     def lacks_numbers(self, client: ClientId) -> bool:
         """Return True if this gateway would have to replace a key before it could send to the client."""
@@ -183,8 +183,8 @@ class RecordStore:
 
     def note_obstacle(self, client: ClientId, obstacle: str) -> None:
         """Set `PackedRecord.obstacle`."""
-        kept = self._records[client]
-        kept.obstacle = obstacle
+        copy = self._records[client]
+        copy.obstacle = obstacle
         if obstacle:
             self._observer.copy_changed(client)
             self._unfit[client] = None
@@ -194,12 +194,12 @@ class RecordStore:
     def obstacles_of(self, owner: GatewayName) -> Iterator[str]:
         """Return the reason for each of an owner's clients that this gateway could not take over."""
         unfit = map(self._records.__getitem__, self._unfit)
-        return (kept.obstacle for kept in unfit if kept.owner == owner)
+        return (copy.obstacle for copy in unfit if copy.owner == owner)
 
     def activity(self, client: ClientId) -> int:
         """Return `PackedRecord.activity`, or 0 for an unknown client."""
-        kept = self._records.get(client)
-        return kept.activity if kept is not None else 0
+        copy = self._records.get(client)
+        return copy.activity if copy is not None else 0
 
     def put(self, copy: RecordCopy) -> ClientRecord | None:
         """Store a copy if it is newer than the stored version.
@@ -208,12 +208,12 @@ class RecordStore:
             The stored record if that is newer than the copy, otherwise None.
         """
         record = copy.record
-        kept = self._records.get(record.client)
-        if kept is not None and kept.version >= record.version:
-            return kept.unpack() if kept.version > record.version else None
-        before = kept.outline() if kept is not None else None
-        if kept is not None and before is not None:
-            record = self._succeed(record, kept, before.keys)
+        stored = self._records.get(record.client)
+        if stored is not None and stored.version >= record.version:
+            return stored.unpack() if stored.version > record.version else None
+        before = stored.outline() if stored is not None else None
+        if stored is not None and before is not None:
+            record = self._succeed(record, stored, before.keys)
         keys = {key.outbound_spi: key for key in copy.record.keys}
         for grant in copy.grants:
             if (key := keys.get(grant.outbound_spi)) is not None:
@@ -221,21 +221,21 @@ class RecordStore:
                     (record.client, key.outbound_spi, key.creator), grant.lanes, ceiling=key.ceiling
                 )
         packed = self._packer.pack(record)
-        if kept is None or before is None:
+        if stored is None or before is None:
             self._note_activity(packed)
             self._link(record.client, packed)
             self._lately_read.note(record.client, packed, record)
             return None
-        packed.activity, packed.demands, packed.obstacle = kept.activity, kept.demands, kept.obstacle
+        packed.activity, packed.demands, packed.obstacle = stored.activity, stored.demands, stored.obstacle
         if (
             packed.outline().state != before.state
-            or (kept.message_id_initiator, kept.message_id_responder)
+            or (stored.message_id_initiator, stored.message_id_responder)
             != (packed.message_id_initiator, packed.message_id_responder)
-            or kept.received < packed.received
+            or stored.received < packed.received
         ):
             self._note_activity(packed)
-        if packed.is_found_as(kept):
-            self._parts[packed.owner] += packed.parts - kept.parts
+        if packed.is_found_as(stored):
+            self._parts[packed.owner] += packed.parts - stored.parts
             self._records[record.client] = packed
             self._observer.copy_changed(record.client)
         else:
@@ -252,32 +252,32 @@ class RecordStore:
         Returns:
             The stored record if its epoch is higher, otherwise None.
         """
-        kept = self._records.get(amended.client)
-        if kept is None or kept.epoch < amended.epoch:
+        copy = self._records.get(amended.client)
+        if copy is None or copy.epoch < amended.epoch:
             return None
-        if kept.epoch > amended.epoch:
-            return kept.unpack()
-        if kept.owner == owner and amended.since <= kept.sequence < amended.sequence:
-            more = len(replicas) - len(kept.replicas)
+        if copy.epoch > amended.epoch:
+            return copy.unpack()
+        if copy.owner == owner and amended.since <= copy.sequence < amended.sequence:
+            more = len(replicas) - len(copy.replicas)
             if more > 0 and not self._fits(owner, more, more):
                 return None
-            kept.sequence = amended.sequence
-            if (kept.replicas, kept.message_id_initiator) != (replicas, amended.message_id_initiator):
+            copy.sequence = amended.sequence
+            if (copy.replicas, copy.message_id_initiator) != (replicas, amended.message_id_initiator):
                 self._observer.copy_amended(amended.client)
-            if kept.replicas != replicas:
-                kept.replicas = self._packer.replicas(replicas)
-                kept.parts += more
+            if copy.replicas != replicas:
+                copy.replicas = self._packer.replicas(replicas)
+                copy.parts += more
                 self._parts[owner] += more
-            if kept.message_id_responder < amended.message_id_responder:
-                self._note_activity(kept)
-            kept.message_id_initiator = amended.message_id_initiator
-            kept.message_id_responder = amended.message_id_responder
+            if copy.message_id_responder < amended.message_id_responder:
+                self._note_activity(copy)
+            copy.message_id_initiator = amended.message_id_initiator
+            copy.message_id_responder = amended.message_id_responder
         return None
 
     def has(self, client: ClientId, version: Version) -> bool:
         """Return True if a record is stored in this version, or a newer one of the same epoch."""
-        kept = self._records.get(client)
-        return kept is not None and kept.epoch == version[0] and kept.sequence >= version[1]
+        copy = self._records.get(client)
+        return copy is not None and copy.epoch == version[0] and copy.sequence >= version[1]
 
     def take(self, client: ClientId) -> ClientRecord | None:
         """Remove and return a record but keep its lanes, because this gateway is its new owner."""
@@ -288,14 +288,14 @@ class RecordStore:
 
     def drop(self, client: ClientId, epoch: Epoch) -> bool:
         """Remove a record of this or an earlier epoch, and set its lanes aside."""
-        kept = self._records.get(client)
-        if kept is None or kept.epoch > epoch:
+        copy = self._records.get(client)
+        if copy is None or copy.epoch > epoch:
             return False
         self._unlink(client)
         if self.on_drop is not None:
-            self.on_drop(kept)
-        heirs = (kept.owner, *(holder.gateway for holder in kept.replicas))
-        for key in kept.outline().keys:
+            self.on_drop(copy)
+        heirs = (copy.owner, *(replica.gateway for replica in copy.replicas))
+        for key in copy.outline().keys:
             self._ledger.set_aside((client, key.outbound_spi, key.creator), heirs)
         return True
 
@@ -305,30 +305,30 @@ class RecordStore:
         Returns:
             The stored record if its epoch is higher, otherwise None.
         """
-        kept = self._records.get(update.client)
-        if kept is None:
+        copy = self._records.get(update.client)
+        if copy is None:
             return None
-        if kept.epoch == update.epoch and kept.count(update.counters):
-            self._note_activity(kept)
+        if copy.epoch == update.epoch and copy.count(update.counters):
+            self._note_activity(copy)
         self._observer.counters_changed(update.client)
-        return kept.unpack() if kept.epoch > update.epoch else None
+        return copy.unpack() if copy.epoch > update.epoch else None
 
     def received_here(self, client: ClientId, counters: tuple[SaCounters, ...]) -> None:
         """Merge counters from SAs that were briefly in our kernel, so that their packets cannot be
         replayed."""
-        kept = self._records.get(client)
-        if kept is not None:
-            kept.count(counters)
+        copy = self._records.get(client)
+        if copy is not None:
+            copy.count(counters)
             self._observer.counters_changed(client)
 
     def raise_ceilings(self, client: ClientId, ceilings: Mapping[int, int]) -> None:
         """Record the highest sequence numbers, by outbound SPI, that a claiming standby may send."""
-        if (kept := self._records.get(client)) is not None:
-            kept.raise_ceilings(ceilings)
+        if (copy := self._records.get(client)) is not None:
+            copy.raise_ceilings(ceilings)
             self._observer.copy_changed(client)
 
     def _succeed(
-        self, record: ClientRecord, kept: PackedRecord, known: tuple[KeyNumbers, ...]
+        self, record: ClientRecord, copy: PackedRecord, known: tuple[KeyNumbers, ...]
     ) -> ClientRecord:
         """Carry known ceilings and counters over to a newer version. Burn the lanes of removed keys."""
         keys = {key.outbound_spi: key for key in record.keys}
@@ -341,17 +341,17 @@ class RecordStore:
                 ceilings[key.outbound_spi] = key.ceiling
         if ceilings:
             record = record.with_ceilings(ceilings)
-        if kept.counters and kept.epoch == record.epoch:
-            record = record.with_counters(kept.read_counters())
+        if copy.counters and copy.epoch == record.epoch:
+            record = record.with_counters(copy.read_counters())
         return record
 
     def _fits(self, owner: GatewayName, of_owner: int, more: int) -> bool:
         return self._parts[owner] + of_owner <= OWNER_PARTS_MAX and self._parts.total() + more <= PARTS_MAX
 
-    def _note_activity(self, kept: PackedRecord) -> None:
+    def _note_activity(self, copy: PackedRecord) -> None:
         """Mark a client as the most recently active, after a change of state or received traffic."""
         self._activities += 1
-        kept.activity = self._activities
+        copy.activity = self._activities
 
     def _link(self, client: ClientId, packed: PackedRecord) -> None:
         self._records[client] = packed

@@ -48,7 +48,7 @@ class UnprotectedClients:
             self._obstacles[client] = obstacle
             self._counts[obstacle] += 1
         if known is None or obstacle is None:
-            self._turn(client, is_immovable=obstacle is not None)
+            self._turn(client, is_unprotected=obstacle is not None)
 
     def forget(self, client: ClientId) -> None:
         """Remove a client that is no longer ours, without reporting a change."""
@@ -61,16 +61,16 @@ class UnprotectedClients:
         """
         news, self._news = self._news, {}
         stuck: dict[IneligibleReason, list[ClientId]] = {}
-        for client, is_immovable in news.items():
-            if is_immovable:
+        for client, is_unprotected in news.items():
+            if is_unprotected:
                 stuck.setdefault(self._obstacles[client], []).append(client)
-        return stuck, [client for client, is_immovable in news.items() if not is_immovable]
+        return stuck, [client for client, is_unprotected in news.items() if not is_unprotected]
 
-    def _turn(self, client: ClientId, *, is_immovable: bool) -> None:
+    def _turn(self, client: ClientId, *, is_unprotected: bool) -> None:
         """Record a change. Two opposite changes cancel out."""
         self.changes += 1
         if self._news.pop(client, None) is None:
-            self._news[client] = is_immovable
+            self._news[client] = is_unprotected
 
     def _uncount(self, client: ClientId) -> None:
         known = self._obstacles.pop(client, None)

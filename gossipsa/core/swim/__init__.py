@@ -10,6 +10,7 @@ docs/internals/membership.md has an overview and maps memberlist's names to thes
 - Joining and healing partitions: `reconnect`. Rate limits: `token_bucket`.
 
 An instance is one run of a daemon; its ID is called `boot`. A claim is an `Update` about a member. An
-accusation is an update of state SUSPECT, or of state FAILED (a verdict). It carries testimonies, each signed
-by a witness whose own probe of the member failed. A live member is alive or suspected.
+accusation is an update of state SUSPECT, or of state FAILED (a declaration that the member is dead). It
+carries testimonies, each signed by a witness whose own probe of the member failed. A live member is alive or
+suspected.
 """

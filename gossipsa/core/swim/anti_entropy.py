@@ -40,9 +40,9 @@ from gossipsa.identifiers import BootId, GatewayName
 if TYPE_CHECKING:
     from gossipsa.core.swim.node import Node
 
-VERDICTS_MAX = 32
-"""Maximum number of verdicts per comparison about members that the other side considers alive. Each such
-verdict makes its receivers probe the member, which then has to refute it."""
+DECLARATIONS_MAX = 32
+"""Maximum number of declarations per comparison about members that the other side considers alive. Each such
+declaration makes its receivers probe the member, which then has to refute it."""
 
 _MASK = (1 << (8 * FINGERPRINT_BYTES)) - 1
 
@@ -140,8 +140,8 @@ class Difference(msgspec.Struct):
     """Tags of the members for which we lack the peer's version."""
     returned: list[GatewayName] = msgspec.field(default_factory=list)
     """Members that the peer considers alive in the incarnation that we have recorded as failed."""
-    verdicts_sent: int = 0
-    verdicts_wanted: int = 0
+    declarations_sent: int = 0
+    declarations_wanted: int = 0
 
 
 def _weigh(entry: _Entry, theirs: Version, difference: Difference, *, about_us: bool) -> None:
@@ -150,13 +150,13 @@ def _weigh(entry: _Entry, theirs: Version, difference: Difference, *, about_us: 
         if ours.state > theirs.state:
             if ours.state is MemberState.FAILED:
                 difference.returned.append(entry.name)
-                difference.verdicts_sent += 1
-            if difference.verdicts_sent <= VERDICTS_MAX:
+                difference.declarations_sent += 1
+            if difference.declarations_sent <= DECLARATIONS_MAX:
                 difference.lacking.append(entry.name)
             return
         if theirs.state is MemberState.FAILED and not about_us:
-            difference.verdicts_wanted += 1
-        if difference.verdicts_wanted <= VERDICTS_MAX or about_us:
+            difference.declarations_wanted += 1
+        if difference.declarations_wanted <= DECLARATIONS_MAX or about_us:
             difference.wanted.append(theirs.tag)
         return
     # Between two instances with the same incarnation, the full instance IDs decide. A version has only a
@@ -331,7 +331,7 @@ class AntiEntropy:
             reply.buckets, reply.versions, about_us=lambda name: name == self._node.name
         )
         for name in difference.returned:
-            self._node.calls.call_back(name, now_ns=now_ns)
+            self._node.reconnects.ping_returned(name, now_ns=now_ns)
         self._node.outbox.send_claims(sender, self._claims_about(difference.lacking, now_ns))
         if difference.wanted:
             self._node.outbox.send_apart(sender, Fetch(tags=tuple(difference.wanted)))

@@ -2,12 +2,12 @@
 
 A member's own data is accepted only with that member's signature, and a testimony only with the witness's,
 whichever member forwards them. A single testimony amounts to a suspicion, even if the update says FAILED. A
-verdict needs two witnesses that are live members other than the accused; we count as one if our own probe
+declaration needs two witnesses that are live members other than the accused; we count as one if our own probe
 failed. A malicious member can therefore only cause a suspicion, which is refuted, or delay the detection of a
 failure by a bounded time.
 
-A verdict about a member that we do not suspect is not accepted at once. We probe the member and send it the
-verdict, so that it can refute it.
+A declaration about a member that we do not suspect is not accepted at once. We probe the member and send it
+the declaration, so that it can refute it.
 
 Signatures are verified last, and only for updates that would change something. Verifications are rate-limited
 per sender, with a much lower limit for those that fail.
@@ -144,23 +144,23 @@ class Evidence:
                 found[witness] = testimony
         return tuple(found.values())
 
-    def buries(self, verdict: Update, sender: GatewayName, *, now_ns: int) -> bool:
-        """Return True if a verdict about an unknown or already dead member has enough valid testimonies.
+    def buries(self, declaration: Update, sender: GatewayName, *, now_ns: int) -> bool:
+        """Return True if a declaration about an unknown or already dead member has enough valid testimonies.
 
         Witnesses count even if they have failed since, and so does an earlier instance of this gateway.
         """
         witnesses = set()
-        for testimony in verdict.evidence:
+        for testimony in declaration.evidence:
             witness = testimony.witness
-            if witness in witnesses or witness == verdict.member:
+            if witness in witnesses or witness == declaration.member:
                 continue
             known = witness == self._node.name or self._members.get(witness) is not None
-            if known and self._verifier.testifies(testimony, verdict, sender, now_ns=now_ns):
+            if known and self._verifier.testifies(testimony, declaration, sender, now_ns=now_ns):
                 witnesses.add(witness)
         return len(witnesses) >= self._node.settings.witnesses_min
 
     def convicts(self, suspect: Member, *, alone: bool) -> tuple[SuspicionConfirmation, ...]:
-        """Return the testimonies for a verdict, at most EVIDENCE_MAX, or none if there are too few.
+        """Return the testimonies for a declaration, at most EVIDENCE_MAX, or none if there are too few.
 
         Args:
             alone: no other witness is available, so our own testimony is enough.
@@ -211,7 +211,7 @@ def words_of(update: Update) -> Update:
 
 
 DOUBTS_PER_SECOND = 64
-"""Rate limit for doubted verdicts, each of which causes a probe of the accused member."""
+"""Rate limit for doubted declarations, each of which causes a probe of the accused member."""
 
 
 class MemberClaims:
@@ -251,7 +251,7 @@ class MemberClaims:
             case Ruling.MISSING:
                 self._node.exchange.fetch(claim.member, sender, now_ns=now_ns)
             case Ruling.OUTDATED:
-                self._node.calls.call_back(claim.member, now_ns=now_ns)
+                self._node.reconnects.ping_returned(claim.member, now_ns=now_ns)
             case Ruling.REFUSE:
                 return False
             case Ruling.STALE:
@@ -277,17 +277,17 @@ class MemberClaims:
         return True
 
     def _weigh(self, accusation: Update, sender: GatewayName, *, quiet: bool, now_ns: int) -> None:
-        """Process a suspicion or verdict about a member that we consider live."""
+        """Process a suspicion or declaration about a member that we consider live."""
         member = self._members.get(accusation.member)
         assert member is not None, "ruled WEIGH"
-        verdict = accusation.state is MemberState.FAILED
-        if verdict and not self._settings.second_look:
+        is_declaration = accusation.state is MemberState.FAILED
+        if is_declaration and not self._settings.second_look:
             proven = self._evidence.proven(accusation, sender, now_ns=now_ns)
             if len(proven) >= self._settings.witnesses_min:
                 failed = member.accused(MemberState.FAILED, proven)
                 self._node.detector.accept(failed, sender, quiet=quiet, now_ns=now_ns)
             return
-        if verdict and (member.suspicion is None or member.heard_since_suspicion):
+        if is_declaration and (member.suspicion is None or member.heard_since_suspicion):
             self._doubt(member, accusation, sender, now_ns)
             return
         suspicion = member.suspicion
@@ -302,18 +302,18 @@ class MemberClaims:
             ):
                 suspected = member.accused(MemberState.SUSPECT, proven)
                 self._node.detector.accept(suspected, sender, quiet=quiet, now_ns=now_ns)
-        if verdict and suspicion is not None and self._evidence.convicts(member, alone=False):
-            suspicion.hear_verdict(now_ns=now_ns)
+        if is_declaration and suspicion is not None and self._evidence.convicts(member, alone=False):
+            suspicion.hear_declaration(now_ns=now_ns)
             self._node.detector.look_at(member)
 
-    def _doubt(self, member: Member, verdict: Update, sender: GatewayName, now_ns: int) -> None:
+    def _doubt(self, member: Member, declaration: Update, sender: GatewayName, now_ns: int) -> None:
         if not self._doubts.take(1, now_ns):
             return
-        if member.rumour is None or verdict.incarnation > member.rumour.incarnation:
-            proven = self._evidence.proven(verdict, sender, now_ns=now_ns)
+        if member.rumour is None or declaration.incarnation > member.rumour.incarnation:
+            proven = self._evidence.proven(declaration, sender, now_ns=now_ns)
             if not proven:
                 return
             member.rumour = member.accused(MemberState.FAILED, proven)
-        # Send the member a packet, which will carry the verdict, even if a probe is already in progress.
+        # Send the member a packet, which will carry the declaration, even if a probe is already in progress.
         self._node.outbox.open(member.name)
         self._node.detector.probe(member, accuse=False, now_ns=now_ns)

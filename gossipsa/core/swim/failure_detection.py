@@ -36,7 +36,7 @@ from gossipsa.core.swim.messages import (
 from gossipsa.core.swim.outputs import CoordinateRefused
 from gossipsa.core.swim.probe import Post, Probe
 from gossipsa.core.swim.reachability import Transport
-from gossipsa.core.swim.suspicion import Suspicion, VerdictQueue
+from gossipsa.core.swim.suspicion import DeclarationQueue, Suspicion
 from gossipsa.identifiers import BootId, GatewayName
 
 if TYPE_CHECKING:
@@ -59,7 +59,7 @@ class FailureDetector:
         self._members = node.members
         self._prober = node.prober
         self._health = node.health
-        self._timeouts = VerdictQueue()
+        self._timeouts = DeclarationQueue()
         """When to check each suspicion next."""
         self._few_alive = 0
         """The last count of unsuspected live members, capped where it stops affecting timeouts."""
@@ -67,9 +67,9 @@ class FailureDetector:
     def next_deadline_ns(self) -> int | None:
         """Return the time of the next probe step, watch probe or suspicion timeout, or None."""
         due_ns = self._prober.next_deadline_ns()
-        verdict_ns = self._next_verdict_ns()
-        if verdict_ns is not None and (due_ns is None or verdict_ns < due_ns):
-            due_ns = verdict_ns
+        declaration_ns = self._next_declaration_ns()
+        if declaration_ns is not None and (due_ns is None or declaration_ns < due_ns):
+            due_ns = declaration_ns
         multiplier, patience_ns = self._health.multiplier, self._health.patience_ns
         find, probes = self._members.get, self._prober.probes
         for name, beat in self._node.watch.beats.items():
@@ -126,11 +126,11 @@ class FailureDetector:
             accuse=accuse,
             now_ns=now_ns,
             locate=locate,
-            stream_attempt=self._node.ways.stream_attempt(member.name),
+            stream_attempt=self._node.paths.stream_attempt(member.name),
         )
         self._post(posts)
 
-    def go_on(self, *, now_ns: int) -> None:
+    def resume(self, *, now_ns: int) -> None:
         """Advance the probes in progress, and handle those that have run out of attempts."""
         posts, failed = self._prober.due(relays_for=self._relays_for, now_ns=now_ns)
         self._post(posts)
@@ -155,19 +155,19 @@ class FailureDetector:
 
     def handle_ping(self, sender: GatewayName, ping: Ping, *, now_ns: int) -> None:
         """Send an Ack, with our coordinate if it was requested."""
-        self._node.ways.hear_datagram(sender, now_ns=now_ns)
+        self._node.paths.hear_datagram(sender, now_ns=now_ns)
         coordinate = self._node.coordinates.own.encode() if ping.locate else b""
         self._node.outbox.post(sender, Ack(sequence=ping.sequence, coordinate=coordinate))
 
     def handle_ack(self, sender: GatewayName, boot: BootId, ack: Ack, *, now_ns: int) -> None:
         """End the probe of the sender, and update its round-trip time and coordinate."""
-        self._node.ways.hear_datagram(sender, now_ns=now_ns)
+        self._node.paths.hear_datagram(sender, now_ns=now_ns)
         answer, posts = self._prober.acked(sender, ack.sequence, boot, now_ns=now_ns)
         self._post(posts)
         member = self._members.get(sender)
         if answer is None or member is None:
             return
-        self._node.ways.datagram_answered(sender, now_ns=now_ns)
+        self._node.paths.datagram_answered(sender, now_ns=now_ns)
         member.round_trip.sample(answer.rtt_ns, now_ns=now_ns)
         if ack.coordinate:
             self._record_coordinate(sender, ack.coordinate, answer.rtt_ns)
@@ -183,7 +183,7 @@ class FailureDetector:
         member = self._members.get(sender)
         if answer is None or member is None or not member.state.live:
             return
-        self._node.ways.stream_answered(sender, ack, now_ns=now_ns)
+        self._node.paths.stream_answered(sender, ack, now_ns=now_ns)
         if member.boot == boot:
             self._contradict(member)
 
@@ -266,7 +266,7 @@ class FailureDetector:
             self._health.worsen()
         member.silent_ns = now_ns
         if member.rumour is not None:
-            self._confirm_verdict(member, member.rumour, now_ns)
+            self._confirm_declaration(member, member.rumour, now_ns)
         elif probe.accuse or member.state is MemberState.SUSPECT:
             is_repeated = member.suspicion is not None and self._node.name in member.suspicion.witnesses
             suspicion = self.suspect(member, now_ns=now_ns)
@@ -309,8 +309,8 @@ class FailureDetector:
         evidence = member.testimonies if coalesce else (testimony,)
         self._node.news.push(member.accused(MemberState.SUSPECT, evidence), coalesce=coalesce)
 
-    def _confirm_verdict(self, member: Member, rumour: Update, now_ns: int) -> None:
-        """Act on a verdict that we doubted, now that our own probe has failed too."""
+    def _confirm_declaration(self, member: Member, rumour: Update, now_ns: int) -> None:
+        """Act on a declaration that we doubted, now that our own probe has failed too."""
         ours = self._node.evidence.testify(member)
         others = tuple(said for said in rumour.evidence if said.witness != self._node.name)
         if len(others) >= self._settings.witnesses_min and self._can_receive(now_ns):
@@ -348,11 +348,11 @@ class FailureDetector:
 
     def declare_failed(self, *, now_ns: int) -> None:
         """Declare dead the suspects that have timed out, if there are enough witnesses and we can receive."""
-        due_ns = self._next_verdict_ns()
+        due_ns = self._next_declaration_ns()
         if due_ns is None or now_ns < due_ns:
             return
         if not self._can_receive(now_ns):
-            # We may be the one that is cut off. Postpone verdicts, and ping a few members to find out.
+            # We may be the one that is cut off. Postpone declarations, and ping a few members to find out.
             self._node.hearing.wait(now_ns=now_ns)
             for name in self._node.rings.told(LISTENED_TO, self._is_alive):
                 self._post([self._prober.ping(name, now_ns=now_ns)])
@@ -361,7 +361,7 @@ class FailureDetector:
             suspect = self._members.get(name)
             if suspect is None or suspect.suspicion is None:
                 continue
-            if now_ns >= self._verdict_ns(suspect, suspect.suspicion):
+            if now_ns >= self._declaration_ns(suspect, suspect.suspicion):
                 evidence = self._node.evidence.convicts(suspect, alone=self._alone())
                 if evidence:
                     self.accept(suspect.accused(MemberState.FAILED, evidence), None, now_ns=now_ns)
@@ -373,7 +373,7 @@ class FailureDetector:
     def look_at(self, suspect: Member) -> None:
         """Reschedule the check of a suspicion, whose timeout may have changed."""
         if suspect.suspicion is not None:
-            self._timeouts.look(suspect.name, at_ns=self._verdict_ns(suspect, suspect.suspicion))
+            self._timeouts.look(suspect.name, at_ns=self._declaration_ns(suspect, suspect.suspicion))
 
     def look_if_few(self) -> None:
         """Reschedule all suspicions if the number of possible witnesses has changed their timeouts."""
@@ -383,7 +383,7 @@ class FailureDetector:
             for suspect in self._members.in_state(MemberState.SUSPECT):
                 self.look_at(suspect)
 
-    def _next_verdict_ns(self) -> int | None:
+    def _next_declaration_ns(self) -> int | None:
         """Return when the next suspicion is checked, or None if no member is suspected."""
         deadline_ns = self._timeouts.next_deadline_ns()
         return None if deadline_ns is None else max(deadline_ns, self._node.hearing.wait_until_ns)
@@ -397,11 +397,11 @@ class FailureDetector:
         """Return True if all other members are suspected or dead."""
         return not self._members.count(MemberState.ALIVE)
 
-    def _verdict_ns(self, suspect: Member, suspicion: Suspicion) -> int:
+    def _declaration_ns(self, suspect: Member, suspicion: Suspicion) -> int:
         """Return when to declare the suspect dead or, if witnesses are lacking, when to probe it again."""
         # Allow for our lag twice: for the accusation and for the refutation. If another member has issued the
-        # verdict, it has already waited for both.
-        patience_ns = 0 if suspicion.verdict_heard else 2 * self._health.patience_ns
+        # declaration, it has already waited for both.
+        patience_ns = 0 if suspicion.declaration_heard else 2 * self._health.patience_ns
         confirmed = (
             suspicion.failed_again and not suspect.heard_since_suspicion and self._is_own_second_witness()
         )
@@ -456,7 +456,7 @@ class FailureDetector:
         self._timeouts.discard(name)
         if returned:
             # A partition may have healed: ping other failed members, and compare member tables.
-            node.calls.call_others(now_ns=now_ns)
+            node.reconnects.ping_others(now_ns=now_ns)
             if sender == name:
                 node.exchange.compare(name, now_ns=now_ns)
 

@@ -19,8 +19,8 @@ from gossipsa.core.swim.outputs import (
     MemberRefuted,
     MemberRestarted,
     MemberSuspected,
+    MeshPath,
     MetadataChanged,
-    Way,
 )
 from gossipsa.core.swim.settings import NEVER_NS, SECOND_NS, SwimSettings
 from gossipsa.core.swim.suspicion import Suspicion
@@ -107,7 +107,7 @@ class MemberView(msgspec.Struct, frozen=True, kw_only=True):
     """When we last received a packet from it; far in the past if we never did."""
     flapping: bool = False
     """True if it repeatedly fails and returns, or is suspected. See `suspicion.FlapDamping`."""
-    closed: frozenset[Way] = frozenset()
+    closed: frozenset[MeshPath] = frozenset()
     """The paths to or from the member that are blocked although it is alive."""
     identity: bytes = b""
     """Its encoded mesh identity."""
@@ -128,11 +128,11 @@ class Member(msgspec.Struct, kw_only=True):
     """The member's signature over its own data."""
     succeeds: bytes = b""
     evidence: tuple[SuspicionConfirmation, ...] = ()
-    """The testimonies of the verdict. Present only in state FAILED."""
+    """The testimonies of the declaration. Present only in state FAILED."""
     suspicion: Suspicion | None = None
     """Present exactly in state SUSPECT."""
     rumour: Update | None = None
-    """A verdict from other members that we doubt. We probe the member and send it this to refute."""
+    """A declaration from other members that we doubt. We probe the member and send it this to refute."""
     spoken_boot: BootId | None = None
     """The instance ID in its last packet, if that differs from `boot`: a restart not yet announced."""
     rival: Yielded | None = None
@@ -193,7 +193,7 @@ class Member(msgspec.Struct, kw_only=True):
         return self.accused(self.state, self.testimonies) if self.testimonies else None
 
     def accused(self, state: MemberState, evidence: tuple[SuspicionConfirmation, ...]) -> Update:
-        """Build a suspicion or verdict about the member's current incarnation."""
+        """Build a suspicion or declaration about the member's current incarnation."""
         return Update(
             member=self.name,
             boot=self.boot,
@@ -202,7 +202,7 @@ class Member(msgspec.Struct, kw_only=True):
             evidence=evidence,
         )
 
-    def view(self, *, flapping: bool = False, closed: frozenset[Way] = frozenset()) -> MemberView:
+    def view(self, *, flapping: bool = False, closed: frozenset[MeshPath] = frozenset()) -> MemberView:
         return MemberView(
             name=self.name,
             boot=self.boot,
@@ -275,11 +275,12 @@ class Ruling(Enum):
     ADOPT = "adopt"
     """Newer data from the member itself. If the signature is valid, accept and gossip it."""
     WEIGH = "weigh"
-    """A suspicion or verdict about the current incarnation of a live member."""
+    """A suspicion or declaration about the current incarnation of a live member."""
     BURY = "bury"
-    """A verdict about an unknown member, or a newer verdict about a member that has failed or left."""
+    """A declaration about an unknown member, or a newer declaration about a member that has failed or
+    left."""
     MISSING = "missing"
-    """A suspicion or verdict about a newer incarnation than we have. Fetch the member's data."""
+    """A suspicion or declaration about a newer incarnation than we have. Fetch the member's data."""
     STALE = "stale"
     """The update is not newer than our entry, or cannot be used."""
     OUTDATED = "outdated"
@@ -362,7 +363,7 @@ class Membership:
         return Ruling.ADOPT
 
     def accept(self, update: Update, *, now_ns: int) -> list[Event]:
-        """Apply a verified update: the member's own data, the first suspicion of it, or a verdict."""
+        """Apply a verified update: the member's own data, the first suspicion of it, or a declaration."""
         member = self._members.get(update.member)
         if member is None:
             return self._admit(update, now_ns)
@@ -458,7 +459,7 @@ class Membership:
             member.signature = update.signature
         if member.spoken_boot == member.boot:
             member.spoken_boot = None
-        # A doubted verdict is settled once it is refuted by a higher incarnation, or accepted.
+        # A doubted declaration is settled once it is refuted by a higher incarnation, or accepted.
         if member.rumour is not None and claim_key(member.rumour) <= member.key:
             member.rumour = None
         self._clear_suspicion(member)

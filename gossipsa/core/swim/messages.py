@@ -107,7 +107,7 @@ class Update(
 
     @property
     def accuses(self) -> bool:
-        """True for a suspicion or verdict, False for an update that the member issued itself."""
+        """True for a suspicion or declaration, False for an update that the member issued itself."""
         return self.state in (MemberState.SUSPECT, MemberState.FAILED)
 
 

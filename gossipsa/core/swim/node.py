@@ -13,8 +13,8 @@ from gossipsa.core.swim.failure_detection import FailureDetector
 from gossipsa.core.swim.member import Membership
 from gossipsa.core.swim.outputs import Event
 from gossipsa.core.swim.probe import Prober
-from gossipsa.core.swim.reachability import Reachability, Transport, WayChecks
-from gossipsa.core.swim.reconnect import ReconnectAttempts, SeedCalls
+from gossipsa.core.swim.reachability import PathChecks, Reachability, Transport
+from gossipsa.core.swim.reconnect import ReconnectAttempts, SeedRequests
 from gossipsa.core.swim.refutation import OwnClaim, Refutation
 from gossipsa.core.swim.settings import SwimSettings
 from gossipsa.core.swim.suspicion import Flapping, Hearing, LocalHealth
@@ -89,10 +89,10 @@ class Node:
         self.verifier = Verifier(credentials, members_max=settings.members_max)
         self.evidence = Evidence(self)
         self.prober = Prober(settings)
-        self.ways = WayChecks(self)
+        self.paths = PathChecks(self)
         self.detector = FailureDetector(self)
         self.claims = MemberClaims(self)
         self.refutation = Refutation(self)
-        self.seeds = SeedCalls(settings)
-        self.calls = ReconnectAttempts(self)
+        self.seeds = SeedRequests(settings)
+        self.reconnects = ReconnectAttempts(self)
         self.exchange = AntiEntropy(self)

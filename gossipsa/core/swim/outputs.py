@@ -10,7 +10,7 @@ from gossipsa.core.swim.messages import SwimPacket
 from gossipsa.identifiers import BootId, GatewayName
 
 
-class Way(Enum):
+class MeshPath(Enum):
     """A path between this gateway and another. The values appear in JSON output."""
 
     DATAGRAMS_OUT = "datagrams to it"
@@ -20,7 +20,11 @@ class Way(Enum):
     @property
     def text(self) -> str:
         """The name of the path in messages for operators."""
-        return {Way.DATAGRAMS_OUT: "outgoing UDP", Way.DATAGRAMS_IN: "incoming UDP", Way.STREAM: "TCP"}[self]
+        return {
+            MeshPath.DATAGRAMS_OUT: "outgoing UDP",
+            MeshPath.DATAGRAMS_IN: "incoming UDP",
+            MeshPath.STREAM: "TCP",
+        }[self]
 
 
 class Send(msgspec.Struct, frozen=True, kw_only=True):
@@ -94,7 +98,7 @@ class MemberHalfDead(msgspec.Struct, frozen=True, kw_only=True):
 
     name: GatewayName
     boot: BootId
-    closed: tuple[Way, ...]
+    closed: tuple[MeshPath, ...]
     """Never empty."""
 
 

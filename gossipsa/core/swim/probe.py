@@ -96,7 +96,7 @@ class Prober:
         self._vouchers: dict[GatewayName, GatewayName] = {}
         """By target, the relay whose IndirectAck ended the last probe."""
         self._outdated_ns: dict[GatewayName, int] = {}
-        """By target: pings from before this time were followed by an answer over UDP, or by a verdict."""
+        """By target: pings from before this time were followed by an answer over UDP, or by a declaration."""
         self._sequence = 0
         self._patience_ns = 0
 

@@ -1,13 +1,13 @@
 """Detection of partially reachable ("half-dead") members.
 
 A member may be reachable over TCP but not UDP, over UDP but not TCP, or in only one direction. Every ping is
-a trial of its transport, and is either answered or lapses (times out). A path (`Way`) closes after many
+a trial of its transport, and is either answered or lapses (times out). A path (`MeshPath`) closes after many
 consecutive timeouts and reopens after a few answers, so ordinary packet loss does not close it. The blocked
 direction of UDP is inferred from the datagrams that we receive, and from the member's report over TCP of when
 it last received ours.
 
 Every probe tests UDP. TCP is tested when a probe's first pings go unanswered, and periodically to the members
-that share client state with us. A path that seems blocked is tested in every protocol period (`WayChecks`).
+that share client state with us. A path that seems blocked is tested in every protocol period (`PathChecks`).
 
 A partially reachable member stays alive. Only `failure_detection` declares members dead.
 """
@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from gossipsa.core.swim.messages import SILENT_MS_MAX, StreamAck, StreamPing
-from gossipsa.core.swim.outputs import MemberHalfDead, MemberWhole, Way
+from gossipsa.core.swim.outputs import MemberHalfDead, MemberWhole, MeshPath
 from gossipsa.core.swim.settings import MILLISECOND_NS, NEVER_NS, SECOND_NS
 from gossipsa.identifiers import GatewayName
 
@@ -86,7 +86,7 @@ class _Trials(msgspec.Struct):
         self.standing = TRANSITIONS[(self.standing, answered)][enough]
 
 
-class _Ways(msgspec.Struct):
+class _Paths(msgspec.Struct):
     trials: dict[Transport, _Trials] = msgspec.field(
         default_factory=lambda: {transport: _Trials() for transport in Transport}
     )
@@ -94,14 +94,14 @@ class _Ways(msgspec.Struct):
     """When we last received a datagram from the member."""
     heard_us_ns: int = NEVER_NS
     """When the member last received a datagram from us, according to its report."""
-    told: frozenset[Way] = frozenset()
+    told: frozenset[MeshPath] = frozenset()
 
 
 class Reachability:
     """The state of the paths to each member that has been tested."""
 
     def __init__(self) -> None:
-        self._ways: dict[GatewayName, _Ways] = {}
+        self._paths: dict[GatewayName, _Paths] = {}
         self._troubled: dict[GatewayName, None] = {}
         """The members with a path that is not open."""
         self._touched: dict[GatewayName, None] = {}
@@ -111,24 +111,24 @@ class Reachability:
         """True while any path is not open."""
         return bool(self._troubled)
 
-    def closed(self, name: GatewayName) -> frozenset[Way]:
+    def closed(self, name: GatewayName) -> frozenset[MeshPath]:
         """Return the paths that were last reported as closed."""
-        ways = self._ways.get(name)
-        return frozenset() if ways is None else ways.told
+        paths = self._paths.get(name)
+        return frozenset() if paths is None else paths.told
 
     def is_open(self, name: GatewayName, transport: Transport) -> bool:
         """Return False from when a transport closes until it has fully reopened."""
         if name not in self._troubled:
             return True
-        return self._ways[name].trials[transport].standing in (
+        return self._paths[name].trials[transport].standing in (
             TransportStanding.OPEN,
             TransportStanding.DOUBTED,
         )
 
     def silent_ns(self, name: GatewayName, *, now_ns: int) -> int:
         """Return the time since the member's last datagram; very large if there was none."""
-        ways = self._ways.get(name)
-        return now_ns - (NEVER_NS if ways is None else ways.heard_ns)
+        paths = self._paths.get(name)
+        return now_ns - (NEVER_NS if paths is None else paths.heard_ns)
 
     def heard(self, name: GatewayName, *, now_ns: int) -> None:
         """Record that a datagram arrived from the member."""
@@ -143,11 +143,11 @@ class Reachability:
         if answered and name not in self._troubled:
             # Fast path: all paths to this member are open and stay open.
             return
-        ways = self._of(name)
-        ways.trials[transport].end(answered=answered, lapses_max=LAPSES_TO_CLOSE[transport], now_ns=now_ns)
-        if all(trials.standing is TransportStanding.OPEN for trials in ways.trials.values()):
+        paths = self._of(name)
+        paths.trials[transport].end(answered=answered, lapses_max=LAPSES_TO_CLOSE[transport], now_ns=now_ns)
+        if all(trials.standing is TransportStanding.OPEN for trials in paths.trials.values()):
             self._troubled.pop(name, None)
-            if not ways.told:
+            if not paths.told:
                 return
         else:
             self._troubled[name] = None
@@ -155,13 +155,13 @@ class Reachability:
 
     def forget(self, name: GatewayName) -> None:
         """Discard the state of a member that failed or left."""
-        for table in (self._ways, self._troubled, self._touched):
+        for table in (self._paths, self._troubled, self._touched):
             table.pop(name, None)
 
     def forgive(self) -> None:
         """Discount recent timeouts after a local stall, because the answers may be waiting unread."""
         for name in tuple(self._troubled):
-            for trials in self._ways[name].trials.values():
+            for trials in self._paths[name].trials.values():
                 if not trials.answered:
                     trials.run = 0
                 if trials.standing is TransportStanding.DOUBTED:
@@ -173,59 +173,59 @@ class Reachability:
         for name in tuple(self._troubled):
             if len(taken) == count:
                 break
-            trials = self._ways[name].trials[transport]
+            trials = self._paths[name].trials[transport]
             lapsed = trials.standing is TransportStanding.DOUBTED and trials.run >= LAPSES_TO_CHECK[transport]
             if lapsed or trials.standing in (TransportStanding.CLOSED, TransportStanding.RETURNING):
                 self._troubled[name] = self._troubled.pop(name)
                 taken.append(name)
         return taken
 
-    def take_changes(self, *, now_ns: int) -> list[tuple[GatewayName, frozenset[Way]]]:
+    def take_changes(self, *, now_ns: int) -> list[tuple[GatewayName, frozenset[MeshPath]]]:
         """Return each member whose set of closed paths has changed since the last report, with the
         new set."""
         touched, self._touched = self._touched, {}
         changes = []
         for name in touched:
-            ways = self._ways[name]
-            closed = self._closed(ways, now_ns)
-            if closed != ways.told:
-                ways.told = closed
+            paths = self._paths[name]
+            closed = self._closed(paths, now_ns)
+            if closed != paths.told:
+                paths.told = closed
                 changes.append((name, closed))
         return changes
 
-    def _of(self, name: GatewayName) -> _Ways:
-        ways = self._ways.get(name)
-        if ways is None:
-            ways = self._ways[name] = _Ways()
-        return ways
+    def _of(self, name: GatewayName) -> _Paths:
+        paths = self._paths.get(name)
+        if paths is None:
+            paths = self._paths[name] = _Paths()
+        return paths
 
-    def _closed(self, ways: _Ways, now_ns: int) -> frozenset[Way]:
-        closed = set(ways.told)
-        if ways.trials[Transport.STREAM].standing is TransportStanding.CLOSED:
-            closed.add(Way.STREAM)
-        elif ways.trials[Transport.STREAM].standing is not TransportStanding.RETURNING:
-            closed.discard(Way.STREAM)
-        datagrams = ways.trials[Transport.DATAGRAM]
+    def _closed(self, paths: _Paths, now_ns: int) -> frozenset[MeshPath]:
+        closed = set(paths.told)
+        if paths.trials[Transport.STREAM].standing is TransportStanding.CLOSED:
+            closed.add(MeshPath.STREAM)
+        elif paths.trials[Transport.STREAM].standing is not TransportStanding.RETURNING:
+            closed.discard(MeshPath.STREAM)
+        datagrams = paths.trials[Transport.DATAGRAM]
         if datagrams.standing is not TransportStanding.RETURNING:
-            closed -= {Way.DATAGRAMS_OUT, Way.DATAGRAMS_IN}
+            closed -= {MeshPath.DATAGRAMS_OUT, MeshPath.DATAGRAMS_IN}
         if datagrams.standing is TransportStanding.CLOSED:
             # At least one direction is blocked. Report both unless there is recent evidence for just one.
             since_ns = max(now_ns - RECENT_NS, datagrams.doubted_ns)
-            out_open, in_open = ways.heard_us_ns >= since_ns, ways.heard_ns >= since_ns
+            out_open, in_open = paths.heard_us_ns >= since_ns, paths.heard_ns >= since_ns
             if in_open or not out_open:
-                closed.add(Way.DATAGRAMS_OUT)
+                closed.add(MeshPath.DATAGRAMS_OUT)
             if out_open or not in_open:
-                closed.add(Way.DATAGRAMS_IN)
+                closed.add(MeshPath.DATAGRAMS_IN)
         return frozenset(closed)
 
 
-WAYS_CHECKED_PER_ROUND = 4
+PATHS_CHECKED_PER_ROUND = 4
 """Extra pings per protocol period and transport, to members whose path seems blocked."""
 STREAMS_SHARED_MAX = 16
 """Maximum number of members whose TCP path is tested periodically because it carries client state."""
 
 
-class WayChecks:
+class PathChecks:
     """Tests paths, records the results, and reports members that become partially or fully reachable."""
 
     def __init__(self, node: Node) -> None:
@@ -252,12 +252,12 @@ class WayChecks:
 
     def check(self, *, now_ns: int) -> None:
         """Test the paths that seem blocked and, periodically, the TCP paths that carry client state."""
-        silent = self._reachability.take_checks(Transport.DATAGRAM, WAYS_CHECKED_PER_ROUND)
+        silent = self._reachability.take_checks(Transport.DATAGRAM, PATHS_CHECKED_PER_ROUND)
         for name in silent:
             if self._members.live(name) and name not in self._prober:
                 self._node.outbox.post(*self._prober.ping(name, now_ns=now_ns))
         # Also ping these members over TCP: the StreamAck shows which direction of UDP is blocked.
-        tried = [*silent, *self._reachability.take_checks(Transport.STREAM, WAYS_CHECKED_PER_ROUND)]
+        tried = [*silent, *self._reachability.take_checks(Transport.STREAM, PATHS_CHECKED_PER_ROUND)]
         if now_ns >= self._streams_due_ns:
             self._streams_due_ns = now_ns + self._node.settings.stream_check_interval_ns
             tried += [
@@ -301,7 +301,7 @@ class WayChecks:
             if member is None:
                 continue
             if closed:
-                ordered = tuple(way for way in Way if way in closed)
+                ordered = tuple(path for path in MeshPath if path in closed)
                 self._node.events.append(MemberHalfDead(name=name, boot=member.boot, closed=ordered))
             else:
                 self._node.events.append(MemberWhole(name=name, boot=member.boot))

@@ -23,11 +23,11 @@ from gossipsa.identifiers import GatewayName
 if TYPE_CHECKING:
     from gossipsa.core.swim.node import Node
 
-CALLERS = 16
+RECONNECTING_MEMBERS = 16
 """Average number of members that ping a failed member per interval. In a smaller mesh, all of them do."""
 
 
-class _Call(msgspec.Struct, kw_only=True):
+class _Request(msgspec.Struct, kw_only=True):
     due_ns: int
     wait_ns: int
     tries: int = 0
@@ -36,7 +36,7 @@ class _Call(msgspec.Struct, kw_only=True):
     parts_count: int = 0
 
 
-class SeedCalls:
+class SeedRequests:
     """Schedules requests to seeds, with exponential backoff, until each has answered or is otherwise known.
 
     One seed must deliver its complete member list. Other seeds that appear in it need not answer.
@@ -44,7 +44,7 @@ class SeedCalls:
 
     def __init__(self, settings: SwimSettings) -> None:
         self._settings = settings
-        self._calls: dict[GatewayName, _Call] = {}
+        self._requests: dict[GatewayName, _Request] = {}
         self.joined = False
         """True once a complete member list has arrived."""
 
@@ -59,48 +59,48 @@ class SeedCalls:
                 f"there are {len(seeds)} seeds, but swim.seeds_max allows only {self._settings.seeds_max}"
             )
         for seed in seeds:
-            self._calls.pop(seed, None)
-        while len(self._calls) + len(seeds) > self._settings.seeds_max:
-            del self._calls[max(self._calls, key=lambda name: self._calls[name].wait_ns)]
+            self._requests.pop(seed, None)
+        while len(self._requests) + len(seeds) > self._settings.seeds_max:
+            del self._requests[max(self._requests, key=lambda name: self._requests[name].wait_ns)]
         for index, seed in enumerate(seeds):
             # Contact the first few at once. The others wait, and are usually known before they are due.
             batch = (index // self._settings.join_parallel + 1).bit_length() - 1
-            self._calls[seed] = _Call(
+            self._requests[seed] = _Request(
                 due_ns=now_ns + batch * self._settings.join_retry_ns, wait_ns=self._settings.join_retry_ns
             )
 
     def answered(self, seed: GatewayName, *, part: int, parts: int) -> None:
         """Record that one part of a seed's member list has arrived."""
-        call = self._calls.get(seed)
-        if call is None:
+        request = self._requests.get(seed)
+        if request is None:
             return
-        if call.parts_count != parts:
-            call.parts, call.parts_count = {}, parts
-        call.parts[part] = None
-        if len(call.parts) == parts:
-            del self._calls[seed]
+        if request.parts_count != parts:
+            request.parts, request.parts_count = {}, parts
+        request.parts[part] = None
+        if len(request.parts) == parts:
+            del self._requests[seed]
             self.joined = True
 
     def next_deadline_ns(self) -> int | None:
-        return min(call.due_ns for call in self._calls.values()) if self._calls else None
+        return min(request.due_ns for request in self._requests.values()) if self._requests else None
 
     def due(self, *, known: Callable[[GatewayName], bool], now_ns: int) -> list[GatewayName]:
         """Return the seeds to contact now. After joining, drop those that are in the table, dead or alive."""
-        for seed, call in tuple(self._calls.items()):
-            if self.joined and not call.parts and known(seed):
-                del self._calls[seed]
-        called = [name for name, call in self._calls.items() if now_ns >= call.due_ns]
-        for name in called:
-            call = self._calls[name]
-            call.tries += 1
-            call.due_ns = now_ns + call.wait_ns
-            call.wait_ns = min(2 * call.wait_ns, self._settings.reunion_interval_ns)
-        return called
+        for seed, request in tuple(self._requests.items()):
+            if self.joined and not request.parts and known(seed):
+                del self._requests[seed]
+        due = [name for name, request in self._requests.items() if now_ns >= request.due_ns]
+        for name in due:
+            request = self._requests[name]
+            request.tries += 1
+            request.due_ns = now_ns + request.wait_ns
+            request.wait_ns = min(2 * request.wait_ns, self._settings.reunion_interval_ns)
+        return due
 
     def is_unanswered(self, seed: GatewayName) -> bool:
         """Return True if an earlier request to this seed went unanswered, so UDP may be blocked."""
-        call = self._calls.get(seed)
-        return call is not None and call.tries > 1
+        request = self._requests.get(seed)
+        return request is not None and request.tries > 1
 
 
 class ReconnectTimer:
@@ -127,7 +127,7 @@ class ReconnectTimer:
             return None
         # Jitter spreads the pings of many members over the interval.
         self._due_ns = now_ns + int(self._settings.reunion_interval_ns * (0.75 + 0.5 * self._random.random()))
-        if self._random.random() * live >= CALLERS * len(failed):
+        if self._random.random() * live >= RECONNECTING_MEMBERS * len(failed):
             return None
         index = (
             failed.index(self._last_contacted) + 1
@@ -138,7 +138,7 @@ class ReconnectTimer:
         return self._last_contacted
 
 
-RETURN_CALLS = 4
+PINGS_ON_RETURN = 4
 """Number of failed members to ping when one returns, since they may have been cut off together."""
 
 
@@ -157,7 +157,7 @@ class ReconnectAttempts:
         """Return when the next ping is due, or None if no member has failed."""
         return self._beat.next_deadline_ns() if self._members.count(MemberState.FAILED) else None
 
-    def call_next(self, *, now_ns: int) -> None:
+    def ping_next(self, *, now_ns: int) -> None:
         """Ping the next failed member, if a ping is due."""
         if now_ns < self._beat.next_deadline_ns():
             return
@@ -168,14 +168,14 @@ class ReconnectAttempts:
                 # Only TCP reached this member before it failed.
                 self._node.outbox.post(*self._node.prober.stream_ping(name, now_ns=now_ns))
 
-    def call_back(self, name: GatewayName, *, now_ns: int) -> None:
+    def ping_returned(self, name: GatewayName, *, now_ns: int) -> None:
         """Ping a failed member that seems to have returned, subject to a rate limit."""
         if self._callbacks.take(1, now_ns):
             self._ping(name, now_ns)
 
-    def call_others(self, *, now_ns: int) -> None:
+    def ping_others(self, *, now_ns: int) -> None:
         """Ping a few random failed members after one has returned."""
-        calls = self._callbacks.take(min(RETURN_CALLS, self._members.count(MemberState.FAILED)), now_ns)
+        calls = self._callbacks.take(min(PINGS_ON_RETURN, self._members.count(MemberState.FAILED)), now_ns)
         if calls:
             failed = self._failed()
             for name in {failed[self._node.random.randrange(len(failed))]: None for _ in range(calls)}:

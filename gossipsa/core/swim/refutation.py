@@ -242,7 +242,7 @@ def _remember(boots: dict[BootId, None], boot: BootId) -> None:
 
 YIELDING_TOLD_MAX = 8
 """Number of members that we notify when we give up our name. Each notifies the host that keeps it."""
-FAREWELL_PASSES = 4
+YIELDING_PASSES = 4
 """How often a member forwards that notice. Packets may be lost, or still go to the host that yielded."""
 
 
@@ -282,7 +282,7 @@ class Refutation:
         if self._rivals.clashes(boot):
             self._node.events.append(NameClash(boot=boot))
 
-    def handle_yielding(self, sender: GatewayName, boot: BootId, farewell: Yielding) -> None:
+    def handle_yielding(self, sender: GatewayName, boot: BootId, yielding: Yielding) -> None:
         """Store a host's notice that it gave up its name, to forward to the host that keeps the name.
 
         The notice is not forwarded at once, because our session for this name may still be with the host that
@@ -291,15 +291,15 @@ class Refutation:
         member = self._node.members.get(sender)
         if member is not None and member.boot != boot:
             self._node.events.append(MemberYielded(name=sender, boot=boot))
-            member.rival, member.rival_passes = Yielded(boot=boot, signature=farewell.signature), 0
+            member.rival, member.rival_passes = Yielded(boot=boot, signature=yielding.signature), 0
 
-    def pass_on_farewell(self, member: Member) -> None:
+    def pass_on_yielding(self, member: Member) -> None:
         """Forward a stored Yielded notice, now that a packet has arrived from the instance that kept the
         name."""
         if member.rival is not None and member.rival.boot != member.boot:
             self._node.outbox.post(member.name, member.rival)
             member.rival_passes += 1
-            if member.rival_passes == FAREWELL_PASSES:
+            if member.rival_passes == YIELDING_PASSES:
                 member.rival = None
 
     def handle_yielded(self, sender: GatewayName, yielded: Yielded, *, now_ns: int) -> None:
@@ -342,11 +342,11 @@ class Refutation:
     def _yield_name(self, successor: BootId) -> None:
         self._node.events.append(NameLost(successor=successor))
         self._node.news.clear()
-        farewell = Yielding(
+        yielding = Yielding(
             successor=successor,
             signature=self._node.credentials.sign(
                 statements.yielding(self._node.name, self._node.boot, successor)
             ),
         )
         for name in self._node.rings.told(YIELDING_TOLD_MAX, self._node.members.live):
-            self._node.outbox.post(name, farewell)
+            self._node.outbox.post(name, yielding)

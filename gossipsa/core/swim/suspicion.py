@@ -2,7 +2,7 @@
 
 A `Suspicion` records its witnesses and the counter-evidence. Independent confirmations shorten its timeout
 logarithmically from the maximum to the minimum (Lifeguard, arXiv 1707.00788, section IV.B), and
-counter-evidence cancels confirmations. An unconfirmed suspicion does not become a verdict. The suspect is
+counter-evidence cancels confirmations. An unconfirmed suspicion does not become a declaration. The suspect is
 probed again at growing intervals instead.
 
 Timeouts are extended when the fault may be local. `LocalHealth` tracks Lifeguard's local health multiplier
@@ -39,9 +39,9 @@ class Suspicion:
         "_testimonies",
         "ask_ns",
         "contradicted",
+        "declaration_heard",
         "failed_again",
         "started_ns",
-        "verdict_heard",
     )
 
     def __init__(self, *, testimony: SuspicionConfirmation, now_ns: int, settings: SwimSettings) -> None:
@@ -56,8 +56,8 @@ class Suspicion:
         """True once we have notified the witnesses that the suspect answered us."""
         self.failed_again = False
         """True once a second probe of ours has failed."""
-        self.verdict_heard = False
-        """See `hear_verdict`."""
+        self.declaration_heard = False
+        """See `hear_declaration`."""
         self.ask_ns = now_ns
         """When to probe the suspect again while there are too few witnesses."""
 
@@ -83,10 +83,10 @@ class Suspicion:
         self._give_grace(now_ns)
         return True
 
-    def hear_verdict(self, *, now_ns: int) -> None:
-        """Record a credible verdict from another member, which reduces the timeout to the minimum."""
-        if not self.verdict_heard:
-            self.verdict_heard = True
+    def hear_declaration(self, *, now_ns: int) -> None:
+        """Record a credible declaration from another member, which reduces the timeout to the minimum."""
+        if not self.declaration_heard:
+            self.declaration_heard = True
             self._give_grace(now_ns)
 
     def _give_grace(self, now_ns: int) -> None:
@@ -130,8 +130,8 @@ class Suspicion:
 
     def _timeout_ns(self, others: int) -> int:
         minimum_ns, maximum_ns = self._settings.suspicion_min_ns, self._settings.suspicion_max_ns
-        if self.verdict_heard:
-            # A false verdict can shorten the timeout no further than confirmations can.
+        if self.declaration_heard:
+            # A false declaration can shorten the timeout no further than confirmations can.
             return minimum_ns
         balance = len(self._testimonies) - 1 - len(self._hearers)
         if balance < 0:
@@ -148,7 +148,7 @@ OUTDATED_MAX = 64
 """The heap is rebuilt when its stale entries exceed the number of suspects by this many."""
 
 
-class VerdictQueue:
+class DeclarationQueue:
     """A priority queue of suspects, ordered by the time of their next check."""
 
     def __init__(self) -> None:
@@ -246,7 +246,7 @@ LOST_MAX = 60
 
 
 class Hearing:
-    """Tracks when a live member was last heard, and postpones verdicts while none is."""
+    """Tracks when a live member was last heard, and postpones declarations while none is."""
 
     def __init__(self, settings: SwimSettings) -> None:
         self._settings = settings
@@ -272,7 +272,7 @@ class Hearing:
         self._heard_ns = now_ns
 
     def wait(self, *, now_ns: int) -> None:
-        """Postpone verdicts while we ping other members to test whether we can receive."""
+        """Postpone declarations while we ping other members to test whether we can receive."""
         self.wait_until_ns = now_ns + self._settings.ack_wait_initial_ns
 
 

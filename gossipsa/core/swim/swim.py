@@ -39,7 +39,7 @@ from gossipsa.core.swim.messages import (
     Yielding,
 )
 from gossipsa.core.swim.node import Node
-from gossipsa.core.swim.outputs import ClaimsForged, Outputs, Stalled, UpdatesRefused, Way
+from gossipsa.core.swim.outputs import ClaimsForged, MeshPath, Outputs, Stalled, UpdatesRefused
 from gossipsa.core.swim.settings import HOUR_NS, MILLISECOND_NS, SwimSettings
 from gossipsa.core.swim.targets import RandomSource
 from gossipsa.core.timers import earliest
@@ -193,11 +193,11 @@ class Swim:
         member = self._members.get(name)
         return None if member is None else member.round_trip.path_ns
 
-    def closed_ways(self, name: GatewayName) -> frozenset[Way]:
+    def closed_paths(self, name: GatewayName) -> frozenset[MeshPath]:
         """Return the paths to or from a member that are blocked although it is alive."""
         return self._node.reachability.closed(name)
 
-    def live_holders(self) -> Iterator[GatewayInstance]:
+    def live_instances(self) -> Iterator[GatewayInstance]:
         """Return the instances of the members that are alive or suspected, in the order they were added."""
         return (GatewayInstance(member.name, member.boot) for member in self._members if member.state.live)
 
@@ -241,7 +241,7 @@ class Swim:
         others = [seed for seed in seeds if seed != self._name]
         self._node.seeds.add(self._shuffled(others), now_ns=self._now_ns)
         self._news.push(self._own.update())
-        self._call_seeds()
+        self._ask_seeds()
         return self._end()
 
     def handle(self, sender: GatewayName, packet: SwimPacket, *, now_ns: int) -> Outputs:
@@ -283,7 +283,7 @@ class Swim:
 
     def check_streams(self, names: Collection[GatewayName]) -> None:
         """Set the members that share client state with us, whose TCP paths are tested periodically."""
-        self._node.ways.share_streams(names)
+        self._node.paths.share_streams(names)
 
     def reached(self, name: GatewayName, *, now_ns: int, boot: BootId | None = None) -> None:
         """Count other authenticated traffic from a gateway as evidence that it is alive.
@@ -359,7 +359,7 @@ class Swim:
             # Randomise the phase, so that members started together do not probe in step.
             self._period_ns = now_ns + int(self._settings.probe_interval_ns * self._node.random.random())
             self._node.exchange.begin(now_ns=now_ns)
-            self._node.ways.begin(now_ns=now_ns)
+            self._node.paths.begin(now_ns=now_ns)
         elif 0 < self._settings.stall_ns < now_ns - self._scheduled_ns:
             late_ns = now_ns - max(self._scheduled_ns, self._find_deadline_ns())
             if late_ns > self._settings.stall_ns and not self._own.left:
@@ -419,7 +419,7 @@ class Swim:
             self._detector.next_deadline_ns(),
             self._node.exchange.next_deadline_ns(),
             self._node.seeds.next_deadline_ns(),
-            self._node.calls.next_deadline_ns(),
+            self._node.reconnects.next_deadline_ns(),
         )
         if due_ns is None or due_ns > self._period_ns:
             period_ns = self._period_ns + self._period_leeway_ns
@@ -439,14 +439,14 @@ class Swim:
     def _step(self) -> None:
         """Run all work that is due."""
         node, now_ns = self._node, self._now_ns
-        self._detector.go_on(now_ns=now_ns)
-        node.ways.judge(now_ns=now_ns)
+        self._detector.resume(now_ns=now_ns)
+        node.paths.judge(now_ns=now_ns)
         self._detector.declare_failed(now_ns=now_ns)
         if now_ns >= self._period_ns:
             self._begin_period()
         self._detector.probe_watched(now_ns=now_ns)
-        self._call_seeds()
-        node.calls.call_next(now_ns=now_ns)
+        self._ask_seeds()
+        node.reconnects.ping_next(now_ns=now_ns)
         node.exchange.compare_in_turn(now_ns=now_ns)
 
     def _begin_period(self) -> None:
@@ -463,9 +463,9 @@ class Swim:
         if not self._is_quiet or self._periods % PERIODS_A_TURN == 0:
             self._detector.probe_in_turn(now_ns=now_ns)
         self._detector.locate_some(now_ns=now_ns)
-        self._node.ways.check(now_ns=now_ns)
+        self._node.paths.check(now_ns=now_ns)
 
-    def _call_seeds(self) -> None:
+    def _ask_seeds(self) -> None:
         """Request the member list from the seeds that are due."""
         seeds, outbox = self._node.seeds, self._node.outbox
         for seed in seeds.due(known=self._is_known, now_ns=self._now_ns):
@@ -545,7 +545,7 @@ class Swim:
         else:
             member.spoken_boot = None
             self._detector.heard(member, now_ns=now_ns)
-            node.refutation.pass_on_farewell(member)
+            node.refutation.pass_on_yielding(member)
             if member.state is MemberState.FAILED:
                 node.outbox.open(sender)
 
@@ -559,7 +559,7 @@ class Swim:
                 if self._goodbyes.get(message.sequence) == sender:
                     del self._goodbyes[message.sequence]
             case StreamPing():
-                node.ways.handle_stream_ping(sender, message, now_ns=now_ns)
+                node.paths.handle_stream_ping(sender, message, now_ns=now_ns)
             case StreamAck():
                 self._detector.handle_stream_ack(sender, boot, message, now_ns=now_ns)
             case PingRequest():

@@ -46,29 +46,31 @@ class AwaitedKeys(FailoverComponent):
         self._rekeying = Rekeying(shared)
         self._deadlines.on(Due.NEW_KEYS, self._ask_again)
 
-    def asked(self, case: ClientContext, *, now_ns: int) -> None:
+    def asked(self, context: ClientContext, *, now_ns: int) -> None:
         """Schedule the first reminder after a rekey was requested, if the client has unusable keys."""
-        if case.installed.unusable or _lacks_child(case):
-            case.installed.rekey_wait_ns = _LONGEST_NS if _lacks_child(case) else _FIRST_NS
+        if context.installed.unusable or _lacks_child(context):
+            context.installed.rekey_wait_ns = _LONGEST_NS if _lacks_child(context) else _FIRST_NS
             # The first request may have been put off.
-            put_off_ns = case.whereabouts.awaits_response_ns if case.installed.unusable else 0
-            self._deadlines.set(Due.NEW_KEYS, case, put_off_ns if now_ns < put_off_ns else now_ns + _FIRST_NS)
+            put_off_ns = context.evidence.awaits_response_ns if context.installed.unusable else 0
+            self._deadlines.set(
+                Due.NEW_KEYS, context, put_off_ns if now_ns < put_off_ns else now_ns + _FIRST_NS
+            )
 
-    def ike_received(self, case: ClientContext, header: Header, data: bytes, *, now_ns: int) -> None:
+    def ike_received(self, context: ClientContext, header: Header, data: bytes, *, now_ns: int) -> None:
         """Skip the remaining reminders if this message refuses the rekey."""
-        installed = case.installed
-        if not _is_blocked(case) or installed.rekey_wait_ns >= _LONGEST_NS:
+        installed = context.installed
+        if not _is_blocked(context) or installed.rekey_wait_ns >= _LONGEST_NS:
             return
-        if _is_refusal(header, data, case.ike_sa):
+        if _is_refusal(header, data, context.ike_sa):
             installed.rekey_wait_ns = _LONGEST_NS
-            self._deadlines.set(Due.NEW_KEYS, case, now_ns + _FIRST_NS)
-            if case.ike_sa.extensions & REDIRECT_SUPPORTED:
+            self._deadlines.set(Due.NEW_KEYS, context, now_ns + _FIRST_NS)
+            if context.ike_sa.extensions & REDIRECT_SUPPORTED:
                 # strongSwan creates no CHILD_SA after a DELETE, and would reconnect without one.
                 return
             # Windows creates a new one, and so keeps its session. A site might replace only some of several.
-            if case.record.virtual_addresses or len(case.record.keys) == 1:
+            if context.record.virtual_addresses or len(context.record.keys) == 1:
                 installed.owes_child = True
-                self._replace(case, now_ns, by_deletion=True)
+                self._replace(context, now_ns, by_deletion=True)
 
     def _replace(self, context: ClientContext, now_ns: int, *, by_deletion: bool) -> None:
         spis = sorted(context.installed.unusable)

@@ -42,7 +42,7 @@ from gossipsa.core.model.ticket_messages import AskForTicketKey, GiveTicketKey
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.tickets.given_keys import KEY_RENEWAL_NS
-from gossipsa.core.tickets.ticketed_clients import TicketHolders
+from gossipsa.core.tickets.ticketed_clients import TicketedClients
 from gossipsa.core.timers import earliest
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, Endpoint, GatewayInstance, GatewayName, Secret
@@ -92,7 +92,7 @@ class TicketOffice:
         me: GatewayInstance,
         peers: Members,
         keyring: Keyring,
-        cases: ClientContexts,
+        contexts: ClientContexts,
         replicator: Replicator,
         rekeying: Rekeying,
         outbox: Outbox,
@@ -101,7 +101,7 @@ class TicketOffice:
         self._me = me
         self._peers = peers
         self._keyring = keyring
-        self._contexts = cases
+        self._contexts = contexts
         self._replicator = replicator
         self._outbox = outbox
         self._entropy = entropy
@@ -121,7 +121,7 @@ class TicketOffice:
         """The key of the gateway that was lost last, kept for `gateway_failed`."""
         self._givers: dict[GatewayName, bytes] = {}
         """Every gateway that has given us a key, with the public key of its mesh identity."""
-        self._holders = TicketHolders(replicator)
+        self._ticketed = TicketedClients(replicator)
         self._rekeying = rekeying
 
     def hear(self, datagram: TicketDatagram, source: Endpoint, destination: Endpoint, *, now_ns: int) -> None:
@@ -140,15 +140,15 @@ class TicketOffice:
         issued, keys = self._issue(owned, fetch, version=source.address.version, now_ns=now_ns)
         answer = seal(about, issued, key=key, nonce=self._entropy(NONCE_BYTES))
         self._outbox.do(SendIke(source=destination, destination=source, data=answer))
-        self._holders.fetched(client, about, source=source, destination=destination, keys=keys)
-        is_due = self._holders.is_rekey_due(client, now_ns=now_ns)
+        self._ticketed.fetched(client, about, source=source, destination=destination, keys=keys)
+        is_due = self._ticketed.is_rekey_due(client, now_ns=now_ns)
         # A rekey that has to wait is requested again at the next fetch.
         if is_due and not self._rekeying.ike_sa(context, Need.REVOKED, now_ns=now_ns):
-            self._holders.take_rekey(client, now_ns=now_ns)
+            self._ticketed.take_rekey(client, now_ns=now_ns)
 
-    def holders(self) -> tuple[ClientId, ...]:
-        """See `TicketHolders.clients`."""
-        return self._holders.clients()
+    def clients_with_tickets(self) -> tuple[ClientId, ...]:
+        """See `TicketedClients.clients`."""
+        return self._ticketed.clients()
 
     def hear_key(self, sender: GatewayName, message: GiveTicketKey, *, now_ns: int) -> None:
         """Store a ticket key that we requested."""
@@ -159,7 +159,7 @@ class TicketOffice:
         self._drop_revoked(now_ns)
         self._key_requests.pop(sender, None)
         if sender not in self._keys:
-            self._holders.changed(now_ns=now_ns)
+            self._ticketed.changed(now_ns=now_ns)
         self._keys[sender] = _Received(message.key, now_ns, message.lifetime_s * _S)
         self._fallback_keys.pop(sender, None)
         self._givers[sender] = identity.signing_key
@@ -187,7 +187,7 @@ class TicketOffice:
     def look_around(self, *, now_ns: int) -> None:
         """Check for revocations, also of long-lost gateways, and fill vacancies. Call once a second."""
         self._drop_revoked(now_ns)
-        self._holders.forget_gone()
+        self._ticketed.forget_gone()
         if self._wanted_ns is not None and len(self._chosen) < GATEWAYS_MAX:
             self._chosen = tuple(dict.fromkeys((*self._chosen, *self._nearest())))[:GATEWAYS_MAX]
             self._ask_for_keys(now_ns)
@@ -212,9 +212,9 @@ class TicketOffice:
 
     def next_deadline_ns(self) -> int | None:
         if self._wanted_ns is None:
-            return self._holders.next_deadline_ns()
+            return self._ticketed.next_deadline_ns()
         asking_ns = (each.due_ns for each in self._key_requests.values())
-        return earliest(self._wanted_ns + _WANTED_NS, self._holders.next_deadline_ns(), *asking_ns)
+        return earliest(self._wanted_ns + _WANTED_NS, self._ticketed.next_deadline_ns(), *asking_ns)
 
     def _drop_revoked(self, now_ns: int) -> None:
         """Drop the keys of gateways whose mesh identities are no longer valid, and have tickets replaced."""
@@ -223,16 +223,16 @@ class TicketOffice:
             if identity is None or identity.signing_key != signing_key:
                 del self._givers[name]
                 self.gateway_restarted(name)
-                self._holders.changed(is_revocation=True, now_ns=now_ns)
+                self._ticketed.changed(is_revocation=True, now_ns=now_ns)
 
     def _prompt_outdated(self, now_ns: int) -> None:
         names = [each.key.name for each in self._keys.values()]
-        for client, holding in self._holders.take_outdated(names, now_ns=now_ns):
+        for client, fetch in self._ticketed.take_outdated(names, now_ns=now_ns):
             owned = self._replicator.get(client)
-            key = _channel_key_of(owned, holding.about.esp_spi) if owned is not None else None
+            key = _channel_key_of(owned, fetch.about.esp_spi) if owned is not None else None
             if key is not None:
-                data = seal(holding.about, Outdated(), key=key, nonce=self._entropy(NONCE_BYTES))
-                self._outbox.do(SendIke(source=holding.destination, destination=holding.source, data=data))
+                data = seal(fetch.about, Outdated(), key=key, nonce=self._entropy(NONCE_BYTES))
+                self._outbox.do(SendIke(source=fetch.destination, destination=fetch.source, data=data))
 
     def _choose(self, now_ns: int) -> None:
         """Choose the standbys for tickets if the choice has expired, and request missing keys."""
@@ -280,7 +280,7 @@ class TicketOffice:
             if addresses and now_ns < key.until_ns:
                 places.append(Place(address=addresses[0], mark=mark_of(name)))
                 received.append(key)
-        body = body_of(owned.record, helper=fetch.key)
+        body = body_of(owned.record, agent_key=fetch.key)
         if body is None:
             return _refusal(owner, "this connection cannot be taken over by another gateway")
         if not received:

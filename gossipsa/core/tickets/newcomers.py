@@ -21,7 +21,7 @@ from itertools import islice
 
 from gossipsa.core.failover.ownership.conflict import Conflicts
 from gossipsa.core.failover.ownership.connections import Connections
-from gossipsa.core.failover.recovery.adoption import FOUND_WITHIN_NS
+from gossipsa.core.failover.recovery.adoption import ADOPTED_WITHIN_NS
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
@@ -29,7 +29,7 @@ from gossipsa.core.failover.switchover.reclaim import Reclaim
 from gossipsa.core.failover.takeover.announcer import Announcer
 from gossipsa.core.failover.takeover.takeovers import Takeovers
 from gossipsa.core.model.replication_messages import CLIENTS_A_MESSAGE_MAX, RecordVersion
-from gossipsa.core.model.ticket_messages import PEER_KEYS_MAX, AcknowledgeFound, TellOfFound, TicketClient
+from gossipsa.core.model.ticket_messages import PEER_KEYS_MAX, AcknowledgeAdopted, ReportAdopted, TicketClient
 from gossipsa.core.replication.peer_index import peer_keys
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
 
@@ -47,14 +47,14 @@ class Newcomers(FailoverComponent):
         announcer: Announcer,
         conflicts: Conflicts,
         connections: Connections,
-        calls_back: Reclaim,
+        reclaim: Reclaim,
     ) -> None:
         super().__init__(shared)
         self._takeovers = takeovers
         self._announcer = announcer
         self._conflicts = conflicts
         self._connections = connections
-        self._reclaim = calls_back
+        self._reclaim = reclaim
         self._ends_ns: int | None = None
         """When the IKE daemon will have reported all clients from before our start."""
         self._found: dict[ClientId, None] = {}
@@ -70,9 +70,9 @@ class Newcomers(FailoverComponent):
         if self._replicator.keeps_copies:
             return
         if self._ends_ns is None:
-            self._ends_ns = now_ns + FOUND_WITHIN_NS
+            self._ends_ns = now_ns + ADOPTED_WITHIN_NS
         context = self._contexts.ours(client)
-        if context is not None and (now_ns < self._ends_ns or context.record.found_ike_sa is not None):
+        if context is not None and (now_ns < self._ends_ns or context.record.adopted_ike_sa is not None):
             self._found[client] = None
             self._announce(client)
 
@@ -83,7 +83,7 @@ class Newcomers(FailoverComponent):
         too early for us to compare.
         """
         context = self._contexts.ours(client)
-        if self._replicator.keeps_copies or context is None or context.installed.found_ns is None:
+        if self._replicator.keeps_copies or context is None or context.installed.adopted_ns is None:
             return
         # mark: ticket-client-announced
         if client not in self._found:
@@ -96,7 +96,7 @@ class Newcomers(FailoverComponent):
                 self._unacknowledged.setdefault(name, {})[client] = None
 
     def gateway_joined(self, name: GatewayName) -> None:
-        """Announce our found and taken-over clients to a gateway that is new or has returned."""
+        """Announce our adopted and taken-over clients to a gateway that is new or has returned."""
         if self._replicator.keeps_copies:
             return
         self._found = {client: None for client in self._found if client in self._replicator}
@@ -115,10 +115,10 @@ class Newcomers(FailoverComponent):
         us, are not reclaimed.
         """
         for context in self._contexts.all_ours() if not self._replicator.keeps_copies else ():
-            taken = context.whereabouts.taken
+            taken = context.evidence.taken
             if (
                 taken is not None
-                and taken.is_brought
+                and taken.is_from_ticket
                 and taken.owner != other.gateway
                 and taken.state.ike_sa.spis == context.ike_sa.spis
             ):
@@ -140,16 +140,18 @@ class Newcomers(FailoverComponent):
                 # The gateway is sent everything again when it rejoins.
                 clients.clear()
             if told := self._describe(clients):
-                self._outbox.send(name, TellOfFound(clients=told))
+                self._outbox.send(name, ReportAdopted(clients=told))
             if not clients:
                 del self._unacknowledged[name]
 
     def next_deadline_ns(self) -> int | None:
         return self._due_ns if self._unacknowledged or self._bare else None
 
-    def hear(self, sender: GatewayInstance, message: TellOfFound | AcknowledgeFound, *, now_ns: int) -> None:
+    def hear(
+        self, sender: GatewayInstance, message: ReportAdopted | AcknowledgeAdopted, *, now_ns: int
+    ) -> None:
         """Handle another gateway's announcement, or its acknowledgement of ours."""
-        if isinstance(message, AcknowledgeFound):
+        if isinstance(message, AcknowledgeAdopted):
             unacknowledged = self._unacknowledged.get(sender.gateway, {})
             for client in message.clients:
                 unacknowledged.pop(client, None)
@@ -157,10 +159,10 @@ class Newcomers(FailoverComponent):
         for found in message.clients:
             if found.version.epoch.boot == sender.boot:
                 self._yield_to(sender, found, now_ns)
-                # mark: found-client-compared
+                # mark: adopted-client-compared
                 self._compare(sender, found, now_ns)
         clients = tuple(found.version.client for found in message.clients)
-        self._outbox.send(sender.gateway, AcknowledgeFound(clients=clients))
+        self._outbox.send(sender.gateway, AcknowledgeAdopted(clients=clients))
 
     def _describe(self, clients: dict[ClientId, None]) -> tuple[TicketClient, ...]:
         """Describe as many clients as fit in a message, and drop those no longer ours from `clients`."""

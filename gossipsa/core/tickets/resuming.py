@@ -27,7 +27,7 @@ from gossipsa.core.model.inputs import HeardOfTicket
 from gossipsa.core.model.members import Members, is_responsive
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive
-from gossipsa.core.model.record import BROUGHT, ClientRecord
+from gossipsa.core.model.record import TICKET_SEQUENCE, ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.core.model.ticket import open_ticket, record_of
 from gossipsa.core.model.ticket_datagrams import (
@@ -67,7 +67,7 @@ _RETURNED_NS = 5 * _S
 """How long such a record waits for a restarted owner to report whether it has the client."""
 
 
-class BroughtTickets:
+class PresentedTickets:
     """Asks client agents for their tickets, and turns the tickets into records."""
 
     def __init__(
@@ -98,7 +98,7 @@ class BroughtTickets:
         self._rounds: Timers[tuple[GatewayName, bool, int]] = Timers()
         """Rounds of requests, by dead gateway, whether the clients have copies, and round number."""
         self._to_ask: deque[Where] = deque()
-        self._brought: dict[ClientId, int] = {}
+        self._presented: dict[ClientId, int] = {}
         """Clients whose records were made from tickets, and when each record expires if unused."""
         self._refused = RareReport("ticket-refused", outbox)
         self._second = 0
@@ -152,25 +152,25 @@ class BroughtTickets:
 
     def forget_superfluous(self, *, now_ns: int) -> None:
         """Drop records made from tickets whose owner or its IKE daemon is alive. Call once a second."""
-        for client, until_ns in tuple(self._brought.items()):
-            kept = self._store.peek(client)
-            if kept is None or kept.sequence != BROUGHT:
-                del self._brought[client]
+        for client, until_ns in tuple(self._presented.items()):
+            copy = self._store.peek(client)
+            if copy is None or copy.sequence != TICKET_SEQUENCE:
+                del self._presented[client]
             elif self._coordinator.state_of(client) is not None:
-                self._brought[client] = now_ns + _UNDECIDED_NS
-            elif self._is_served_by(kept.owner, kept.epoch.boot) or now_ns >= until_ns:
-                self._store.drop(client, kept.epoch)
-            elif self._peers.is_alive(kept.owner):
+                self._presented[client] = now_ns + _UNDECIDED_NS
+            elif self._is_served_by(copy.owner, copy.epoch.boot) or now_ns >= until_ns:
+                self._store.drop(client, copy.epoch)
+            elif self._peers.is_alive(copy.owner):
                 # The owner has restarted, and will soon report whether it has the client.
-                self._brought[client] = min(until_ns, now_ns + _RETURNED_NS)
+                self._presented[client] = min(until_ns, now_ns + _RETURNED_NS)
 
     def forget_all(self, *, now_ns: int) -> None:
         """Drop all records made from tickets, because this gateway was revoked."""
-        for client in self._brought:
-            kept = self._store.peek(client)
-            if kept is not None and kept.sequence == BROUGHT:
-                self._coordinator.takeovers.drop_copy(client, kept.epoch, now_ns=now_ns)
-        self._brought.clear()
+        for client in self._presented:
+            copy = self._store.peek(client)
+            if copy is not None and copy.sequence == TICKET_SEQUENCE:
+                self._coordinator.takeovers.drop_copy(client, copy.epoch, now_ns=now_ns)
+        self._presented.clear()
 
     # Messages from client agents
 
@@ -199,7 +199,7 @@ class BroughtTickets:
             self._answer(event, message, Result.UNKNOWN)
             return None
         owner, body = opened
-        is_theirs = is_signed_resume(message, gateway=self._mark, key=body.helper)
+        is_theirs = is_signed_resume(message, gateway=self._mark, key=body.agent_key)
         if not is_theirs or body.ike_sa.spis != about.spis:
             self._refused.count(owner.gateway, 1, now_ns=now_ns)
             self._answer(event, message, Result.UNKNOWN)
@@ -213,7 +213,7 @@ class BroughtTickets:
         """Store the record and start the takeover. Returns the result, and whether the record is new here."""
         client = record.client
         if client in self._replicator or self._coordinator.state_of(client) is not None:
-            return Result.CALLING, False
+            return Result.REDIRECTING, False
         known = self._store.get(client)
         newest = known if known is not None and known.version >= record.version else record
         if self._is_served_by(newest.owner, newest.epoch.boot):
@@ -222,11 +222,11 @@ class BroughtTickets:
             if not record.is_sound or not self._store.has_room(record):
                 return Result.UNFIT, False
             self._store.put(RecordCopy(record=record))
-            self._brought[client] = now_ns + _UNDECIDED_NS
+            self._presented[client] = now_ns + _UNDECIDED_NS
             self._outbox.report("ticket-taken", client=client, gateway=record.owner)
         if not self._coordinator.resume(newest, now_ns=now_ns):
             return Result.UNFIT, newest is record
-        return Result.CALLING, newest is record
+        return Result.REDIRECTING, newest is record
 
     def _is_served_by(self, owner: GatewayName, boot: bytes) -> bool:
         """True if this instance of the owner is alive."""

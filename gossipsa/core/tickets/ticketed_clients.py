@@ -34,7 +34,7 @@ _STANDBYS_ENOUGH = 2
 """A ticket that this many standbys can decrypt is good until the agent's next regular fetch."""
 
 
-class Holding(msgspec.Struct, gc=False):
+class LastFetch(msgspec.Struct, gc=False):
     """A client's ticket as of its agent's last fetch."""
 
     about: PinholeKeepalive
@@ -49,12 +49,12 @@ class Holding(msgspec.Struct, gc=False):
     rekeyed_ns: int | None = None
 
 
-class TicketHolders:
+class TicketedClients:
     """Remembers each client's last fetch for as long as we own the client."""
 
     def __init__(self, replicator: Replicator) -> None:
         self._replicator = replicator
-        self._holders: dict[ClientId, Holding] = {}
+        self._fetches: dict[ClientId, LastFetch] = {}
         self._change = 0
         """Counts the changes to the set of gateways that can decrypt our tickets."""
         self._revocation = 0
@@ -67,7 +67,7 @@ class TicketHolders:
 
     def clients(self) -> tuple[ClientId, ...]:
         """The clients that have fetched a ticket, including some that have left since."""
-        return tuple(self._holders)
+        return tuple(self._fetches)
 
     def fetched(
         self,
@@ -79,22 +79,22 @@ class TicketHolders:
         keys: tuple[bytes, ...],
     ) -> None:
         """Record a fetch. `keys` names the ticket's keys, and is empty if no ticket was issued."""
-        holding = Holding(about, source, destination, keys, self._change, self._change)
-        known = self._holders.get(client)
+        fetch = LastFetch(about, source, destination, keys, self._change, self._change)
+        known = self._fetches.get(client)
         if known is not None and known.about.spis == about.spis:
-            holding.first_change, holding.rekeyed_ns = known.first_change, known.rekeyed_ns
-        self._holders[client] = holding
+            fetch.first_change, fetch.rekeyed_ns = known.first_change, known.rekeyed_ns
+        self._fetches[client] = fetch
 
     def is_rekey_due(self, client: ClientId, *, now_ns: int) -> bool:
         """True if a client that has just fetched is due for an IKE_SA rekey because of a revocation."""
-        holding = self._holders[client]
-        is_recent = holding.rekeyed_ns is not None and now_ns - holding.rekeyed_ns < _REKEY_NS
-        return holding.first_change < self._revocation and not is_recent
+        fetch = self._fetches[client]
+        is_recent = fetch.rekeyed_ns is not None and now_ns - fetch.rekeyed_ns < _REKEY_NS
+        return fetch.first_change < self._revocation and not is_recent
 
     def take_rekey(self, client: ClientId, *, now_ns: int) -> bool:
         """Like `is_rekey_due`, and note that the rekey is requested."""
         if is_due := self.is_rekey_due(client, now_ns=now_ns):
-            self._holders[client].rekeyed_ns = now_ns
+            self._fetches[client].rekeyed_ns = now_ns
         return is_due
 
     def changed(self, *, is_revocation: bool = False, now_ns: int) -> None:
@@ -106,7 +106,7 @@ class TicketHolders:
         self._repeated = 0
         self._due_ns = now_ns
 
-    def take_outdated(self, keys: Collection[bytes], *, now_ns: int) -> Iterator[tuple[ClientId, Holding]]:
+    def take_outdated(self, keys: Collection[bytes], *, now_ns: int) -> Iterator[tuple[ClientId, LastFetch]]:
         """Yield the clients whose agents are to be prompted now.
 
         Args:
@@ -115,15 +115,15 @@ class TicketHolders:
         if self._due_ns is None or now_ns < self._due_ns:
             return
         if not self._unscanned:
-            self._unscanned.extend(self._holders)
+            self._unscanned.extend(self._fetches)
             self._has_prompted = False
         told = 0
         for _ in range(min(_SCAN_BATCH, len(self._unscanned))):
             client = self._unscanned.popleft()
-            holding = self._holders.get(client)
-            if holding is not None and self._is_outdated(holding, keys):
+            fetch = self._fetches.get(client)
+            if fetch is not None and self._is_outdated(fetch, keys):
                 self._has_prompted = True
-                yield client, holding
+                yield client, fetch
                 told += 1
                 if told == _PROMPT_BATCH:
                     break
@@ -140,13 +140,13 @@ class TicketHolders:
 
     def forget_gone(self) -> None:
         """Forget clients that we no longer own, one batch per call. Call once a second."""
-        for client in tuple(islice(self._holders, _SCAN_BATCH)):
-            holding = self._holders.pop(client)
+        for client in tuple(islice(self._fetches, _SCAN_BATCH)):
+            fetch = self._fetches.pop(client)
             if client in self._replicator:
-                self._holders[client] = holding
+                self._fetches[client] = fetch
 
-    def _is_outdated(self, holding: Holding, keys: Collection[bytes]) -> bool:
-        if holding.change == self._change:
+    def _is_outdated(self, fetch: LastFetch, keys: Collection[bytes]) -> bool:
+        if fetch.change == self._change:
             return False
-        places = sum(name in keys for name in holding.keys)
-        return holding.change < self._revocation or places < min(len(keys), _STANDBYS_ENOUGH)
+        places = sum(name in keys for name in fetch.keys)
+        return fetch.change < self._revocation or places < min(len(keys), _STANDBYS_ENOUGH)

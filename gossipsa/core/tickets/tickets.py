@@ -17,7 +17,7 @@ from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.tickets.given_keys import KEY_LIFE_NS, GivenKeys
 from gossipsa.core.tickets.issuing import TicketOffice
-from gossipsa.core.tickets.resuming import BroughtTickets
+from gossipsa.core.tickets.resuming import PresentedTickets
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, Endpoint, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import IkeSpis
@@ -44,7 +44,7 @@ class Tickets:
         given_keys: GivenKeys,
         standing_by: StandingBy,
         store: RecordStore,
-        cases: ClientContexts,
+        contexts: ClientContexts,
         replicator: Replicator,
         coordinator: Coordinator,
         rekeying: Rekeying,
@@ -59,13 +59,13 @@ class Tickets:
             me=me,
             peers=peers,
             keyring=keyring,
-            cases=cases,
+            contexts=contexts,
             rekeying=rekeying,
             replicator=replicator,
             outbox=outbox,
             entropy=entropy,
         )
-        self._brought = BroughtTickets(
+        self._presented = PresentedTickets(
             me=me,
             peers=peers,
             given_keys=given_keys,
@@ -85,9 +85,9 @@ class Tickets:
             return None
         match open_clear(datagram):
             case StandBy() as message:
-                self._brought.stand_by(message, event, now_ns=now_ns)
+                self._presented.stand_by(message, event, now_ns=now_ns)
             case Resume() as message:
-                return self._brought.resume(message, event, now_ns=now_ns)
+                return self._presented.resume(message, event, now_ns=now_ns)
         return None
 
     def hear(self, sender: GatewayInstance, message: AskForTicketKey | GiveTicketKey, *, now_ns: int) -> None:
@@ -99,9 +99,9 @@ class Tickets:
         if key is not None:
             self._outbox.send(sender.gateway, GiveTicketKey(key=key, lifetime_s=KEY_LIFE_NS // _S))
 
-    def holders(self) -> tuple[ClientId, ...]:
+    def clients_with_tickets(self) -> tuple[ClientId, ...]:
         """The clients that may have a ticket from us."""
-        return self.office.holders()
+        return self.office.clients_with_tickets()
 
     def waking_until_ns(self, remote: Endpoint, spis: IkeSpis) -> int:
         """Return until when a client that has just woken up may be repeating a liveness check, or 0."""
@@ -109,10 +109,10 @@ class Tickets:
         return standing.heard_ns + _CHECK_NS if standing is not None and standing.is_overdue else 0
 
     def gateway_alive(self, name: GatewayName) -> None:
-        self._brought.gateway_alive(name)
+        self._presented.gateway_alive(name)
 
     def gateway_suspected(self, name: GatewayName, *, now_ns: int) -> None:
-        self._brought.gateway_suspected(name, now_ns=now_ns)
+        self._presented.gateway_suspected(name, now_ns=now_ns)
 
     def gateway_lost(self, name: GatewayName) -> None:
         """Handle a gateway that failed, left or was expelled."""
@@ -123,29 +123,29 @@ class Tickets:
     def gateway_failed(self, name: GatewayName, *, now_ns: int) -> None:
         """Ask a dead gateway's clients for their tickets. Call after `gateway_lost`."""
         self.office.gateway_failed(name, now_ns=now_ns)
-        self._brought.gateway_failed(name, now_ns=now_ns)
+        self._presented.gateway_failed(name, now_ns=now_ns)
 
     def gateway_restarted(self, name: GatewayName) -> None:
         self.office.gateway_restarted(name)
         self._standing_by.owner_restarted(name)
 
-    def resume_nobody(self) -> None:
+    def stop_resuming(self) -> None:
         """Stop accepting tickets, by forgetting the keys that decrypt them."""
         self._given_keys.forget_all()
 
     def tick(self, *, now_ns: int) -> None:
         """Send the due key requests, prompts and ticket requests."""
         self.office.tick(now_ns=now_ns)
-        self._brought.tick(now_ns=now_ns)
+        self._presented.tick(now_ns=now_ns)
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
-        return earliest(self.office.next_deadline_ns(), self._brought.next_deadline_ns(now_ns=now_ns))
+        return earliest(self.office.next_deadline_ns(), self._presented.next_deadline_ns(now_ns=now_ns))
 
     def forget_old(self, *, now_ns: int) -> None:
         """Expire keys, keepalives and unused records, and check for revocations. Call once a second."""
         self.office.look_around(now_ns=now_ns)
         self._given_keys.forget_old(now_ns=now_ns)
         if self._keyring.own_refusal() is not None:
-            self._brought.forget_all(now_ns=now_ns)
+            self._presented.forget_all(now_ns=now_ns)
         self._standing_by.forget_old(now_ns=now_ns)
-        self._brought.forget_superfluous(now_ns=now_ns)
+        self._presented.forget_superfluous(now_ns=now_ns)

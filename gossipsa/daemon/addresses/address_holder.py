@@ -63,7 +63,7 @@ class AddressHolder:
 
     def __init__(
         self,
-        means: AddressBackend,
+        backend: AddressBackend,
         *,
         settings: AddressSettings,
         listed: Callable[[], Awaitable[list[IpAddress]]],
@@ -96,7 +96,7 @@ class AddressHolder:
         self._flows_written = flows_written
         self._counts = counts or Counts()
         self._pinned = pinned
-        self._means = means
+        self._backend = backend
         self._packets = packets
         self._settings = settings
         self._listed = listed
@@ -169,7 +169,7 @@ class AddressHolder:
         try:
             fixed = self._fixed()
             candidates = [each for each in await self._listed() if self._settings.is_elected(each)]
-            return await self._means.there(each for each in candidates if each not in fixed)
+            return await self._backend.there(each for each in candidates if each not in fixed)
         except GossipsaError:
             # An address missed here is found when it is next taken.
             return ()
@@ -196,7 +196,7 @@ class AddressHolder:
         return Repaired(restored, "; ".join((*problems, *self._problems())))
 
     async def _present(self, addresses: Collection[IpAddress]) -> set[IpAddress]:
-        return {placed.address for placed in await self._means.there(addresses)} if addresses else set()
+        return {placed.address for placed in await self._backend.there(addresses)} if addresses else set()
 
     async def _work(self, address: IpAddress, nursery: trio.Nursery) -> None:
         while address in self._wanted:
@@ -207,7 +207,7 @@ class AddressHolder:
             try:
                 if isinstance(effect, TakeAddress):
                     await self._prepare(effect)
-                    await self._means.take(address, effect.epoch)
+                    await self._backend.take(address, effect.epoch)
                     self._held[address] = effect
                     self._follow(address, nursery)
                     nursery.start_soon(self._announce, address)
@@ -216,7 +216,7 @@ class AddressHolder:
                     self._held.pop(address, None)
                     if self._next_hops is not None:
                         self._next_hops.leaving(address)
-                    await self._means.leave(address)
+                    await self._backend.leave(address)
                     answer = AddressLeft(address=address)
             except GossipsaError as error:
                 answer = AddressFailed(address=address, reason=str(error))
@@ -242,10 +242,10 @@ class AddressHolder:
         with trio.CancelScope() as scope:
             self._announcing[address] = scope
             started_s = trio.current_time()
-            for after_s in self._means.announced_after_s:
+            for after_s in self._backend.announced_after_s:
                 await trio.sleep_until(started_s + after_s)
                 try:
-                    await self._means.announce(address)
+                    await self._backend.announce(address)
                 except GossipsaError as error:
                     self._counts.unsent(Count.ANNOUNCEMENTS_UNSENT, f"the neighbours of {address}", error)
 

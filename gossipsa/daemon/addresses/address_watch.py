@@ -129,7 +129,7 @@ class AddressWatch:
         from gossipsa.backends.memory.kernel import MemoryKernel  # noqa: PLC0415
 
         assert isinstance(self._kernel, MemoryKernel)
-        backend = MemoryBackend(self._kernel, configuration.address_means)
+        backend = MemoryBackend(self._kernel, configuration.address_backend)
         return AddressHolder(
             backend,
             settings=configuration.gateway.addresses,
@@ -141,7 +141,7 @@ class AddressWatch:
 
     def _open_holder(self, configuration: Configuration) -> AddressHolder:
         # Imported late: these modules load pyroute2, which the in-memory kernel does not need.
-        from gossipsa.backends.addresses.backend import open_means  # noqa: PLC0415
+        from gossipsa.backends.addresses.backend import open_backend  # noqa: PLC0415
         from gossipsa.backends.addresses.client_packets import ClientPackets  # noqa: PLC0415
         from gossipsa.backends.addresses.host import HostAddresses, is_floating  # noqa: PLC0415
         from gossipsa.backends.addresses.lan import LanBackend  # noqa: PLC0415
@@ -152,14 +152,14 @@ class AddressWatch:
         host = HostAddresses()
 
         gateway = configuration.gateway
-        means = open_means(
-            configuration.address_means,
+        backend = open_backend(
+            configuration.address_backend,
             host,
             protocol=configuration.xfrm.routing_protocol,
             table=configuration.xfrm.routing_table,
             unfinished=self.unfinished,
         )
-        lan = means if isinstance(means, LanBackend) else None
+        lan = backend if isinstance(backend, LanBackend) else None
 
         async def listed() -> list[IpAddress]:
             if lan is not None and lan.groups:
@@ -169,7 +169,7 @@ class AddressWatch:
                     logger.warning("%s; it is in no group any more, so remove it with `ip`", error)
             # keepalived or the host's network configuration adds an address with its prefix, and without
             # gossipsa's metric. A wider network in `takes` may contain the host's own addresses.
-            named = {each.address for each in configuration.address_means.group}
+            named = {each.address for each in configuration.address_backend.group}
             named.update(gateway.addresses.named if lan else ())
             return [
                 each.address
@@ -178,10 +178,10 @@ class AddressWatch:
             ]
 
         return AddressHolder(
-            means,
+            backend,
             problems=lan.problems if lan else list,
             next_hops=NextHops(lan) if lan else None,
-            link=FilteredLink(lan.groups[each.address] for each in configuration.address_means.group)
+            link=FilteredLink(lan.groups[each.address] for each in configuration.address_backend.group)
             if lan
             else None,
             exports_routes=has_routing_daemon if lan else None,
@@ -190,13 +190,13 @@ class AddressWatch:
             fixed=lambda: frozenset(
                 (gateway.mesh_endpoint.address, *gateway.ike_addresses, *gateway.translated_ike_addresses)
             ),
-            is_in_one_place=configuration.address_means.by != "route",
+            is_in_one_place=configuration.address_backend.by != "route",
             tell=self._tell,
             counts=self._counts,
             flows_written=self._flows_written,
             guards=self._guards,
             keep=self._keep,
-            companions=None if lan else configuration.address_means.companions,
+            companions=None if lan else configuration.address_backend.companions,
             route_generations=configuration.xfrm.route_metric_steps,
             packets=ClientPackets(self._tell),
             pinned=read_pins(configuration.state_directory),

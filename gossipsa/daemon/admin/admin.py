@@ -26,7 +26,7 @@ from gossipsa.daemon.admin.mesh_questions import MeshQuestions
 from gossipsa.daemon.admin.request import Request, RequestError, RequestHandler, StreamHandler, client_of
 from gossipsa.daemon.metrics.counts import Count, Counts
 from gossipsa.daemon.metrics.metrics import load_library
-from gossipsa.daemon.process.version import release
+from gossipsa.daemon.process.version import own_version
 from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.identifiers import CLIENT_ID_BYTES, ClientId
@@ -78,7 +78,7 @@ class AdminActions(msgspec.Struct, frozen=True, kw_only=True):
     """
     questions: MeshQuestions | None = None
     """Handles queries to the whole mesh; None if unsupported."""
-    reconnect_unmovable: Callable[[], Awaitable[None]] | None = None
+    reconnect_unprotected: Callable[[], Awaitable[None]] | None = None
     requests: Mapping[str, RequestHandler] = msgspec.field(default_factory=dict)
     """The handlers of the features' operations."""
     streams: Mapping[str, StreamHandler] = msgspec.field(default_factory=dict)
@@ -133,13 +133,13 @@ class AdminRequests:
 
     async def _carry_out(self, request: Request) -> Any:
         _check_arguments(request)
-        if request.op == "drain" and request.reconnect and self._actions.reconnect_unmovable is not None:
-            await self._actions.reconnect_unmovable()
+        if request.op == "drain" and request.reconnect and self._actions.reconnect_unprotected is not None:
+            await self._actions.reconnect_unprotected()
         match request.op:
             case "status":
                 return await self._whole_status()
             case "summary":
-                return msgspec.structs.replace(self._actions.status(), clients=(), version=release())
+                return msgspec.structs.replace(self._actions.status(), clients=(), version=own_version())
             case "metrics":
                 await load_library()
                 return {"text": self._actions.metrics()}
@@ -195,7 +195,7 @@ class AdminRequests:
                 return {"ok": True}
             case "call-back":
                 client = client_of(request)
-                if not await questions.call_back(client, gateway=request.about or ""):
+                if not await questions.request_failback(client, gateway=request.about or ""):
                     raise RequestError(f"{request.about} refused to move the client back, or did not answer")
                 return {"ok": True}
             case "events":
@@ -209,7 +209,7 @@ class AdminRequests:
         """Encode the status in batches of clients, so that a long stall does not get this gateway
         declared dead.
         """
-        status = msgspec.structs.replace(self._actions.status(), version=release())
+        status = msgspec.structs.replace(self._actions.status(), version=own_version())
         if self._actions.clients is None:
             return status
         parts: list[bytes] = []

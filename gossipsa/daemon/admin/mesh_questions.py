@@ -28,7 +28,7 @@ from gossipsa.daemon.admin.gateway_answers import (
 )
 from gossipsa.daemon.admin.session_search import FOUND_MAX, search_texts, sessions_among
 from gossipsa.daemon.clock import monotonic_ns
-from gossipsa.daemon.process.version import release
+from gossipsa.daemon.process.version import own_version
 from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
 from gossipsa.errors import GossipsaError
 from gossipsa.findings import Examination
@@ -172,7 +172,7 @@ class MeshQuestions:
         now_ns = monotonic_ns()
         match question.topic:
             case "status":
-                return msgspec.structs.replace(self._status(), version=release())
+                return msgspec.structs.replace(self._status(), version=own_version())
             case "explain":
                 found = self._inspection.explain(question.subject, now_ns=now_ns)
                 return Found(clients=tuple(await _collect(found, most=_FOUND_MAX)))
@@ -209,7 +209,7 @@ class MeshQuestions:
         self._report(Report(event="move-requested", client=client))
         await self._tell(MoveClient(client=client))
 
-    async def call_back(self, client: ClientId, *, gateway: str) -> bool:
+    async def request_failback(self, client: ClientId, *, gateway: str) -> bool:
         """Ask a gateway to return a client that moved there from here. Returns whether it agreed."""
         question = AskGateway(number=0, topic="give-back", subject=client.hex())
         answers, _ = await self._ask({GatewayName(gateway): question})

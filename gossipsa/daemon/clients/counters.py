@@ -13,7 +13,7 @@ from gossipsa.backends.kernel.backend import KernelSa, SaId
 from gossipsa.backends.reconciler.calls import SAS_AT_ONCE
 from gossipsa.backends.reconciler.client_parts import SaPair, counters_of, sa_pairs
 from gossipsa.backends.reconciler.live_sas import CreatorLimits
-from gossipsa.backends.reconciler.packet_limits import needs_fence
+from gossipsa.backends.reconciler.packet_limits import needs_limit
 from gossipsa.backends.reconciler.reconciler import Reconciler
 from gossipsa.backends.reconciler.sa_table import SaTable
 from gossipsa.core.model.effects import Report
@@ -32,7 +32,7 @@ _IDLE_S = 5.0
 _LOOKUP_COST = 3
 """An estimate: looking up one SA takes as long as dumping this many."""
 POSTPONED_MAX_S, _POSTPONED_POLL_S = 5.0, 0.25
-"""How long a reading yields to a large takeover. Packet limits need one in 30 s: see `needs_fence`."""
+"""How long a reading yields to a large takeover. Packet limits need one in 30 s: see `needs_limit`."""
 _REUSE = (
     "the kernel encrypted several packets with the same sequence number. This happens to large packets "
     "from virtual machines and virtio devices while esp4_offload or esp6_offload is loaded; unload these "
@@ -158,10 +158,10 @@ class CounterReader:
         await pause_if_many(new)
         suspects, self._odd = [*filter(None, map(sas.get, self._odd)), *new], {}
         async for part in in_turns(suspects, SAS_AT_ONCE):
-            self._odd.update({sa.id: sa for sa in part if needs_fence(sa) or _is_reused(sa)})
+            self._odd.update({sa.id: sa for sa in part if needs_limit(sa) or _is_reused(sa)})
             pairs.update({pair: None for sa in part if (pair := self._pairs.get(sa.id))})
         self._look_for_reuse(self._odd)
-        await self._numbers.fence_creators(self._clients, self._odd)
+        await self._numbers.limit_creators(self._clients, self._odd)
         changed: list[SaCounters] = []
         traffic: list[Traffic] = []
         async for some in in_turns(tuple(pairs), 2 * _COUNTERS_A_READING_MAX):

@@ -24,7 +24,7 @@ from gossipsa.core.model.inputs import (
     PinholeKeepaliveReceived,
     ProbesHindered,
 )
-from gossipsa.core.model.pinhole_datagrams import decode_knock
+from gossipsa.core.model.pinhole_datagrams import decode_keepalive
 from gossipsa.core.model.ticket_datagrams import peek_datagram
 from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
 from gossipsa.daemon.gathered_inputs import gather
@@ -40,7 +40,7 @@ _WAITING_MAX = 8192
 _HANDSHAKES = frozenset({ExchangeType.IKE_SA_INIT, ExchangeType.IKE_AUTH, ExchangeType.IKE_INTERMEDIATE})
 
 
-KNOCKS_A_SECOND_MAX = 1_000
+KEEPALIVES_A_SECOND_MAX = 1_000
 """The rate limit for pinhole keepalives and ticket datagrams; the excess is dropped on receipt. It is
 enough for 8,000 own clients and twice as many copies.
 """
@@ -175,11 +175,11 @@ class IkeMessages:
 
     def _as_inputs(self, received: list[IkeDatagram]) -> Iterator[Input]:
         for each in received:
-            keepalive = decode_knock(each.data)
+            keepalive = decode_keepalive(each.data)
             if keepalive is not None:
                 if self._admit_keepalive():
                     yield PinholeKeepaliveReceived(
-                        source=each.source, destination=each.destination, knock=keepalive
+                        source=each.source, destination=each.destination, keepalive=keepalive
                     )
             elif (datagram := peek_datagram(each.data)) is not None:
                 if datagram.is_from_client and self._admit_keepalive():
@@ -201,7 +201,7 @@ class IkeMessages:
     def _admit_keepalive(self) -> bool:
         self._begin_second()
         self._keepalives += 1
-        return self._keepalives <= KNOCKS_A_SECOND_MAX
+        return self._keepalives <= KEEPALIVES_A_SECOND_MAX
 
     def _admit_probe(self, source: IpAddress) -> bool:
         """One source cannot displace the others. The core counts no silence while any probes are dropped."""

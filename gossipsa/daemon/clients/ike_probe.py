@@ -19,7 +19,7 @@ from gossipsa.ikev2.liveness import (
     KEY_EXCHANGE_BYTES,
     NONCE_BYTES_MIN,
     encode_liveness_probe,
-    is_sign_of_life,
+    is_probe_response,
 )
 
 ANSWER_WAIT_NS = 2 * NS_PER_S
@@ -104,7 +104,7 @@ class IkeProber:
             return None
         gateway, address, sent_ns = asked
         is_in_time = self._clock_ns() - sent_ns <= ANSWER_WAIT_NS
-        if source != address or not is_in_time or not is_sign_of_life(message, spi_i=spi_i):
+        if source != address or not is_in_time or not is_probe_response(message, spi_i=spi_i):
             return None
         del self._open[spi_i]
         return gateway

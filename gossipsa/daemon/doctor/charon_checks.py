@@ -18,7 +18,7 @@ from gossipsa.findings import Check, Finding, named, problem, warning
 from gossipsa.identifiers import IpAddress
 
 OLDEST_CHARON = (5, 9, 2)
-"""The first release with VICI's event `ike-update`."""
+"""The first version with VICI's event `ike-update`."""
 _FIRST_TO_REKEY = (5, 5, 2)
 _CRASHES_ON_HALF_OPEN = (6, 0, 1)
 _HA = "charon.plugins.ha"
@@ -72,7 +72,7 @@ def check_known_crash(charon: CharonFacts) -> Iterator[Finding]:
     The fault is in a log message, but no log level avoids it: charon formats every such message for the
     vici plugin.
     """
-    if _release(charon.version) == _CRASHES_ON_HALF_OPEN:
+    if _version_numbers(charon.version) == _CRASHES_ON_HALF_OPEN:
         yield warning(
             Check.CHARON,
             "strongSwan 6.0.1 can crash if the gateway itself starts to connect at the moment of a takeover, "
@@ -82,11 +82,11 @@ def check_known_crash(charon: CharonFacts) -> Iterator[Finding]:
 
 
 def _check_software(charon: CharonFacts) -> Iterator[Finding]:
-    release = _release(charon.version)
-    if release < OLDEST_CHARON:
+    version = _version_numbers(charon.version)
+    if version < OLDEST_CHARON:
         lack = (
             "cannot rekey the CHILD_SAs of clients that failed over"
-            if release < _FIRST_TO_REKEY
+            if version < _FIRST_TO_REKEY
             else "does not report when a client changes its address, so such a client does not fail over"
         )
         yield problem(Check.CHARON, f"strongSwan {charon.version} {lack}", "upgrade it to 5.9.2 or later")
@@ -242,7 +242,7 @@ def _check_secrets(charon: CharonFacts) -> Iterator[Finding]:
             )
 
 
-def _release(version: str) -> tuple[int, ...]:
+def _version_numbers(version: str) -> tuple[int, ...]:
     """The numbers of a version such as 6.0.1 or 5.9.8rc1. An unreadable version counts as new enough."""
     numbers = re.match(r"(\d+)\.(\d+)\.(\d+)", version)
     return OLDEST_CHARON if numbers is None else tuple(map(int, numbers.groups()))

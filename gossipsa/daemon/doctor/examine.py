@@ -120,12 +120,12 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
         takes=tuple(map(str, service.takes)),
         linked={
             str(address): tuple(sorted(map(str, linked)))
-            for address, others in configuration.address_means.companions.items()
-            if (linked := set(others).difference(configuration.address_means.nat.get(address, ())))
+            for address, others in configuration.address_backend.companions.items()
+            if (linked := set(others).difference(configuration.address_backend.nat.get(address, ())))
         },
         nat={
             str(address): tuple(sorted(map(str, nat)))
-            for address, nat in configuration.address_means.nat.items()
+            for address, nat in configuration.address_backend.nat.items()
         },
         ignored=configuration.drift_ignore,
     )

@@ -33,7 +33,7 @@ _REMEDY = "announce service addresses with BIRD or FRR 8 (docs/service-addresses
 
 def check_frr(configuration: Configuration) -> Iterator[Outcome]:
     """Report FRR 10 or later, running or enabled, on a gateway with `[addresses] by = "route"`."""
-    if configuration.address_means.by != "route" or not configuration.gateway.addresses.has_any:
+    if configuration.address_backend.by != "route" or not configuration.gateway.addresses.has_any:
         return
     if not is_running("zebra") and not is_symlink(UNIT_LINK):
         return

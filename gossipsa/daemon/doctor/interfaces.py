@@ -77,11 +77,11 @@ def without_route(addresses: Sequence[IpAddress]) -> frozenset[IpAddress]:
 
 async def _without_route(addresses: Sequence[IpAddress]) -> frozenset[IpAddress]:
     with RequestSocket(NETLINK_ROUTE, timeout_s=_ANSWER_WAIT_S) as route:
-        ways = await route.ask([encode_lookup(address) for address in addresses], decode_next_hop)
+        next_hops = await route.ask([encode_lookup(address) for address in addresses], decode_next_hop)
     return frozenset(
         address
-        for address, way in zip(addresses, ways, strict=True)
-        if isinstance(way, NetlinkRefusal) and way.errno in _NO_ROUTE
+        for address, next_hop in zip(addresses, next_hops, strict=True)
+        if isinstance(next_hop, NetlinkRefusal) and next_hop.errno in _NO_ROUTE
     )
 
 

@@ -132,5 +132,5 @@ def _text(file: Path) -> str:
 
 def is_moved(address: IpAddress, configuration: Configuration) -> bool:
     """True for a service address, and for an address that is linked to one."""
-    linked = configuration.address_means.companions.values()
+    linked = configuration.address_backend.companions.values()
     return configuration.gateway.addresses.can_hold(address) or any(address in each for each in linked)

@@ -22,8 +22,8 @@ _QUICK_KERNEL = (6, 12)
 
 def check_policy_hashing(settings: Mapping[str, str], *, ike_sas: int, kernel: str) -> Iterator[Finding]:
     """Warn if each new policy is compared with all others. `kernel` is the release, as from `uname -r`."""
-    name, release = POLICY_HASH_BITS.format(4), tuple(map(int, re.findall(r"\d+", kernel)[:2]))
-    if ike_sas >= HASHED_FROM_CLIENTS and release < _QUICK_KERNEL and not settings.get(name):
+    name, version = POLICY_HASH_BITS.format(4), tuple(map(int, re.findall(r"\d+", kernel)[:2]))
+    if ike_sas >= HASHED_FROM_CLIENTS and version < _QUICK_KERNEL and not settings.get(name):
         yield warning(
             Check.CHARON,
             f"Linux {kernel} adds IPsec policies slowly when there are many, which can prolong the failover "

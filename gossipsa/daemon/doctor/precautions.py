@@ -105,18 +105,18 @@ def _check_addresses(networkd: Networkd, addresses: _ByLink) -> Iterator[DropIn]
 
 async def _addresses_by_link(configuration: Configuration) -> _ByLink:
     """The floating addresses that this gateway may hold, and the networks of `takes`."""
-    means, service = configuration.address_means, configuration.gateway.addresses
-    fixed = {"route": means.interface or DEVICE, "command": means.interface or "lo"}.get(means.by)
+    method, service = configuration.address_backend, configuration.gateway.addresses
+    fixed = {"route": method.interface or DEVICE, "command": method.interface or "lo"}.get(method.by)
     found: _ByLink = {}
     with RequestSocket(NETLINK_ROUTE, timeout_s=_ANSWER_WAIT_S) as kernel:
         host = await HostDevices.read(kernel)
-        for member in (each for first in service.named for each in means.group_of(first).members):
+        for member in (each for first in service.named for each in method.group_of(first).members):
             # networkd keeps link-local IPv6 addresses.
             if member.address.version == 4 or not member.address.is_link_local:
                 found.setdefault(fixed or await host.device_of(member), []).append(member.address)
     for network in (each for each in service.takes if each.num_addresses > 1):
         within = (it for it in host.addresses if it.address in network or network[0] in it.network)
-        configured = fixed or means.interface
+        configured = fixed or method.interface
         for link in {configured} if configured else {device_name(each.interface) for each in within}:
             found.setdefault(link, []).append(network)
     return found

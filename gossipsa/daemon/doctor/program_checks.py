@@ -15,11 +15,11 @@ _PROGRAM = re.compile(r"(?!/(?:home|tmp|var/tmp|run/user)/)/[\w./+-]+(?=\s|$)")
 
 
 def check_address_command(configuration: Configuration) -> Iterator[Finding]:
-    means = configuration.address_means
-    if means.by == "command" and means.command and (fault := why_not_runnable(means.command[0])):
+    method = configuration.address_backend
+    if method.by == "command" and method.command and (fault := why_not_runnable(method.command[0])):
         yield problem(
             Check.ADDRESSES,
-            f"this gateway cannot take a service address, because {means.command[0]} would not run: {fault}",
+            f"this gateway cannot take a service address, because {method.command[0]} would not run: {fault}",
             "install the program, or correct `[addresses] command`",
         )
 

@@ -36,8 +36,10 @@ def check_children(settings: Mapping[str, str], *, interface_ids: Collection[int
             with_script[where] = None
         section = name.removesuffix(key)
         # A script may create the interface.
-        for way in () if settings.get(f"{section}updown") else ("if_id_in", "if_id_out"):
-            number = settings.get(section + way) or settings.get(f"{_CONNECTIONS}{connection}.{way}", "")
+        for option in () if settings.get(f"{section}updown") else ("if_id_in", "if_id_out"):
+            number = settings.get(section + option) or settings.get(
+                f"{_CONNECTIONS}{connection}.{option}", ""
+            )
             if not _has_interface(number, interface_ids):
                 without_interface.setdefault(number, {})[where] = None
     if with_script:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from gossipsa.daemon.features.address_requests.feature import AddressRequestsFeature
 from gossipsa.daemon.features.applications.feature import ApplicationsFeature
 from gossipsa.daemon.features.arrivals.feature import ArrivalsFeature
-from gossipsa.daemon.features.conntrack.feature import ConnectionsFeature
+from gossipsa.daemon.features.conntrack.feature import ConntrackFeature
 from gossipsa.daemon.features.drift.feature import DriftFeature
-from gossipsa.daemon.features.drills.feature import VerifyFeature
+from gossipsa.daemon.features.drills.feature import DrillsFeature
 from gossipsa.daemon.features.ends.feature import EndsFeature
 from gossipsa.daemon.features.feature import Feature
 from gossipsa.daemon.features.groups.feature import GroupsFeature
@@ -28,13 +28,13 @@ FEATURES: tuple[Feature, ...] = (
     EndsFeature(),
     GroupsFeature(),
     ArrivalsFeature(),
-    ConnectionsFeature(),
+    ConntrackFeature(),
     GuardsFeature(),
     RoutedFeature(),
     LeasesFeature(),
     InitiationFeature(),
     AddressRequestsFeature(),
-    VerifyFeature(),
+    DrillsFeature(),
     DriftFeature(),
     RadiusFeature(),
     ReauthenticationFeature(),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from gossipsa.core.drain import DrainReason
-from gossipsa.core.swim.outputs import Way
+from gossipsa.core.swim.outputs import MeshPath
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
 from gossipsa.daemon.health.outcome_reasons import outcome_reasons, reach_reasons
 from gossipsa.daemon.health.refusal_reasons import refusal_reasons
@@ -23,9 +23,9 @@ _RENEW = (
 )
 _UNDRAIN = "run `gossipsa undrain` there when the maintenance is finished"
 _PATHS = {
-    Way.DATAGRAMS_OUT.value: "UDP from {0} to {1}",
-    Way.DATAGRAMS_IN.value: "UDP from {1} to {0}",
-    Way.STREAM.value: "TCP between {0} and {1}",
+    MeshPath.DATAGRAMS_OUT.value: "UDP from {0} to {1}",
+    MeshPath.DATAGRAMS_IN.value: "UDP from {1} to {0}",
+    MeshPath.STREAM.value: "TCP between {0} and {1}",
 }
 
 
@@ -36,7 +36,7 @@ def peers(status: GatewayStatus) -> list[MemberStatus]:
 
 def reachable_peers(status: GatewayStatus) -> list[MemberStatus]:
     """The other gateways that are up and have a direct path to this one. Only these can be standbys."""
-    return [each for each in peers(status) if each.state in UP_STATES and len(each.closed) < len(Way)]
+    return [each for each in peers(status) if each.state in UP_STATES and len(each.closed) < len(MeshPath)]
 
 
 def unheard_peers(statuses: Sequence[GatewayStatus]) -> list[MemberStatus]:
@@ -188,11 +188,11 @@ def _member_reasons(member: MemberStatus, *, observer: str) -> Iterator[Reason]:
 def _path_reasons(member: MemberStatus, *, observer: str) -> Iterator[Reason]:
     port = member.address.rpartition(":")[2]
     allow = f"allow UDP and TCP in both directions on the mesh port{f' ({port})' if port else ''}"
-    if len(member.closed) == len(Way):
+    if len(member.closed) == len(MeshPath):
         causes = [f"is up, but has no direct path to {observer}: neither can be the other's standby"]
         allow += "; if one gateway has only IPv4 and the other only IPv6, give one of them both"
     else:
-        paths = [_PATHS.get(way, "a path between {0} and {1}") for way in member.closed]
+        paths = [_PATHS.get(path, "a path between {0} and {1}") for path in member.closed]
         causes = [f"is up, but {path.format(observer, member.name)} is blocked" for path in paths]
     for cause in causes:
         yield reason(Condition.PATH_BLOCKED, Check.MESH, member.name, cause, allow)

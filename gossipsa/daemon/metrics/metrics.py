@@ -74,7 +74,7 @@ def metric_families(
             "Live gateways with a blocked path: `datagrams to it` or `datagrams from it` (UDP), or "
             "`stream` (TCP).",
             "way",
-            Counter(way for member in members for way in member.closed),
+            Counter(path for member in members for path in member.closed),
         ),
         labelled_gauge(
             "clients",

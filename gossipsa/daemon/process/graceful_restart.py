@@ -67,7 +67,7 @@ class Successor:
                 "Start gossipsa again unless systemd does"
             )
 
-    def farewell(self) -> str:
+    def exit_notification(self) -> str:
         """The sd_notify(3) message to send when this process exits."""
         return "STOPPING=1" if self.pid is None else f"MAINPID={self.pid}"
 

@@ -5,6 +5,6 @@ from __future__ import annotations
 from gossipsa import __version__
 
 
-def release() -> str:
+def own_version() -> str:
     """The version of the running code, which may be older than the installed package."""
     return __version__

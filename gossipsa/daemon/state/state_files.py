@@ -22,7 +22,7 @@ from gossipsa.backends.kernel.backend import Destination
 from gossipsa.backends.reconciler.routes import MOVED_SITES_MAX
 from gossipsa.config_files.config_table import parse_endpoint
 from gossipsa.config_files.input_files import file_bytes, path_exists
-from gossipsa.core.failover.takeover.redirected_owners import CALLED_OWNERS_MAX
+from gossipsa.core.failover.takeover.redirected_owners import REDIRECTED_OWNERS_MAX
 from gossipsa.core.mesh.introductions import REMEMBERED_MAX
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayInstance, GatewayName, IpAddress
@@ -47,7 +47,7 @@ TRUST_FILE = "trust"
 MEMBERS_FILE = "members"
 GATEWAYS_FILE = "gateways"
 STOPPED_FILE = "stopped-gateways"
-CALLED_FILE = "called"
+REDIRECTED_OWNERS_FILE = "called"
 PINNED_FILE = "pinned"
 ENDED_FILE = "ended"
 IDENTITIES_FILE = "identities"
@@ -137,9 +137,9 @@ def read_stopped(directory: Path) -> tuple[KnownGateway, ...]:
     return _read_list(directory / STOPPED_FILE, _parse_gateway, PEERS_MAX, PEERS_MAX * _GATEWAY_BYTES_MAX)
 
 
-def read_called_owners(directory: Path) -> tuple[GatewayInstance, ...]:
+def read_redirected_owners(directory: Path) -> tuple[GatewayInstance, ...]:
     """The owners whose clients an earlier instance redirected; empty if the file is unreadable."""
-    return _read_list(directory / CALLED_FILE, _parse_holder, CALLED_OWNERS_MAX)
+    return _read_list(directory / REDIRECTED_OWNERS_FILE, _parse_instance, REDIRECTED_OWNERS_MAX)
 
 
 def read_pins(directory: Path) -> tuple[IpAddress, ...]:
@@ -184,10 +184,10 @@ def write_gateways(directory: Path, gateways: Iterable[KnownGateway], name: str 
     _put(directory / name, "".join(lines).encode())
 
 
-def write_called_owners(directory: Path, owners: Iterable[GatewayInstance]) -> None:
+def write_redirected_owners(directory: Path, owners: Iterable[GatewayInstance]) -> None:
     """Store the owners whose clients this gateway has redirected."""
     lines = [f"{owner.boot.hex()} {owner.gateway}\n" for owner in owners]
-    _put(directory / CALLED_FILE, "".join(lines).encode())
+    _put(directory / REDIRECTED_OWNERS_FILE, "".join(lines).encode())
 
 
 def write_pins(directory: Path, addresses: Iterable[IpAddress]) -> None:
@@ -256,7 +256,7 @@ def _parse_gateway(line: str) -> KnownGateway:
     return KnownGateway(str(parse_endpoint(address)), decode_identity(bytes.fromhex(identity)))
 
 
-def _parse_holder(line: str) -> GatewayInstance:
+def _parse_instance(line: str) -> GatewayInstance:
     """Parse an instance ID followed by a gateway name. Raises ValueError."""
     boot, _, name = line.partition(" ")
     if not name or len(boot) != 2 * BOOT_ID_BYTES:

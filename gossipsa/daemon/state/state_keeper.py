@@ -22,12 +22,12 @@ from gossipsa.daemon.state.state_files import (
     RememberGateways,
     RememberSites,
     RememberStopped,
-    write_called_owners,
     write_drained,
     write_gateways,
     write_identities,
     write_members,
     write_pins,
+    write_redirected_owners,
     write_sites,
     write_trust_list,
 )
@@ -124,7 +124,7 @@ class StateKeeper:
             case RememberMembers(endpoints=endpoints):
                 write_members(self._directory, endpoints)
             case RememberCalledOwners(owners=owners):
-                write_called_owners(self._directory, owners)
+                write_redirected_owners(self._directory, owners)
             case RememberGateways(gateways=gateways):
                 write_gateways(self._directory, gateways)
             case RememberStopped(gateways=gateways):

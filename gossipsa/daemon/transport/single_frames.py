@@ -41,7 +41,7 @@ class SingleFrames:
         self._nursery: trio.Nursery | None = None
         self._in_flight = 0
 
-    def under_way(self) -> int:
+    def in_flight(self) -> int:
         return self._in_flight
 
     async def run(self) -> None:

@@ -11,7 +11,7 @@ import trio
 from gossipsa.backends.ike_daemon import ActivateIkeSa, IkeDaemon, ImportClient
 from gossipsa.backends.kernel.backend import NewSa, SaId
 from gossipsa.backends.kernel.client_sas import client_sas
-from gossipsa.backends.memory.ike_daemon import DirectInstall
+from gossipsa.backends.memory.ike_daemon import MemoryIkeDaemon
 from gossipsa.backends.memory.kernel import MemoryKernel, MemoryKernelSettings, open_memory_kernel
 from gossipsa.backends.memory.sad import MemorySad, OpenedPacket, Operation
 from gossipsa.core.model.inputs import ClientChanged, ClientDeleted, IkeDaemonStarted
@@ -121,7 +121,7 @@ def test_child_sa_without_its_ike_sa_is_refused() -> None:
 
 async def test_offered_client_is_installed_and_announced() -> None:
     async with open_memory_kernel(SETTINGS) as kernel, trio.open_nursery() as nursery:
-        daemon = DirectInstall(kernel)
+        daemon = MemoryIkeDaemon(kernel)
         await nursery.start(daemon.run)
         assert await daemon.events().receive() == IkeDaemonStarted(resumed=False)
         await daemon.offer(CLIENT, STATE)
@@ -135,7 +135,7 @@ async def test_offered_client_is_installed_and_announced() -> None:
 
 async def test_offer_again_replaces_the_sas_that_went() -> None:
     async with open_memory_kernel(SETTINGS) as kernel:
-        daemon = DirectInstall(kernel)
+        daemon = MemoryIkeDaemon(kernel)
         await daemon.offer(CLIENT, STATE)
         rekeyed = ClientState(ike_sas=STATE.ike_sas, children=(child_sa(), child_sa(0x2001, 0x1001)))
         await daemon.offer(CLIENT, rekeyed)
@@ -146,7 +146,7 @@ async def test_offer_again_replaces_the_sas_that_went() -> None:
 
 async def test_imported_client_becomes_active_when_told() -> None:
     async with open_memory_kernel(SETTINGS) as kernel:
-        daemon = DirectInstall(kernel)
+        daemon = MemoryIkeDaemon(kernel)
         assert await daemon.import_clients([ImportClient(client=CLIENT, state=STATE)]) == (None,)
         assert CLIENT not in daemon.active
         done, refused = await daemon.activate_clients(
@@ -165,7 +165,7 @@ async def test_imported_client_becomes_active_when_told() -> None:
 
 async def test_half_installed_client_is_taken_back() -> None:
     async with open_memory_kernel(SETTINGS) as kernel:
-        daemon = DirectInstall(kernel)
+        daemon = MemoryIkeDaemon(kernel)
         await kernel.add_sas(client_sas(STATE)[1:])
         (refused,) = await daemon.import_clients([ImportClient(client=CLIENT, state=STATE)])
         assert isinstance(refused, IkeDaemonError)
@@ -176,7 +176,7 @@ async def test_half_installed_client_is_taken_back() -> None:
 
 async def test_client_that_cannot_be_deleted_is_kept_in_mind() -> None:
     async with open_memory_kernel(SETTINGS) as kernel:
-        daemon = DirectInstall(kernel)
+        daemon = MemoryIkeDaemon(kernel)
         await daemon.offer(CLIENT, STATE)
         kernel.sad.refuse_next(Operation.DELETE_SAS, errno.ENOBUFS)
         (refused,) = await daemon.forget_clients([CLIENT])
@@ -187,8 +187,8 @@ async def test_client_that_cannot_be_deleted_is_kept_in_mind() -> None:
 
 async def test_clients_still_in_the_kernel_are_adopted() -> None:
     async with open_memory_kernel(SETTINGS) as kernel:
-        await DirectInstall(kernel).offer(CLIENT, STATE)
-        restarted = DirectInstall(kernel)
+        await MemoryIkeDaemon(kernel).offer(CLIENT, STATE)
+        restarted = MemoryIkeDaemon(kernel)
         other = ClientState(ike_sas=STATE.ike_sas, children=(child_sa(0x2009, 0x1009),))
         known = [ImportClient(client=CLIENT, state=STATE), ImportClient(client=OTHER, state=other)]
         assert await restarted.adopt_clients(known) == (CLIENT,)
@@ -198,7 +198,7 @@ async def test_clients_still_in_the_kernel_are_adopted() -> None:
 
 async def test_rekey_is_impossible() -> None:
     async with open_memory_kernel(SETTINGS) as kernel:
-        daemon: IkeDaemon = DirectInstall(kernel)
+        daemon: IkeDaemon = MemoryIkeDaemon(kernel)
         with pytest.raises(IkeDaemonError, match="no IKE daemon"):
             await daemon.rekey_child(CLIENT, child_sa())
 

@@ -13,7 +13,7 @@ from gossipsa.backends.memory.sad import Operation
 from gossipsa.backends.reconciler.adoption import RECORDS_WAIT_S
 from gossipsa.backends.reconciler.client_parts import sa_ids, traffic_pairs
 from gossipsa.backends.reconciler.entry import Unknown
-from gossipsa.backends.reconciler.orders import Found
+from gossipsa.backends.reconciler.orders import Adopted
 from gossipsa.core.model.effects import AdoptClients, DeleteUnusedRoutes
 from tests.backends.reconciler.bench import outbound_blocks, with_same_traffic
 from tests.backends.reconciler.test_bypass_conditions import ROUTE_BASED
@@ -133,7 +133,7 @@ async def test_interrupted_import_under_a_unique_mark_is_not_adopted(bench, auto
 
 async def test_late_finding_does_not_remove_a_client_that_is_being_installed(bench, autojump_clock):
     client, state = bench.client(1)
-    await bench.do(install_of(client, state), Found(client, state, Unknown()), activate_of(client, state))
+    await bench.do(install_of(client, state), Adopted(client, state, Unknown()), activate_of(client, state))
     assert bench.has_traffic(state)
 
 

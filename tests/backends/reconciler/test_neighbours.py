@@ -229,7 +229,7 @@ async def test_creators_limit_is_not_given_to_an_sa_in_a_lane(bench, autojump_cl
     bench.sad.set_numbers([SetNumbers(id=bench.outbound(own[1]).id, sent=CREATOR_REKEY)])
     limits, set_limits = [], bench.sad.set_packet_limits
     bench.sad.set_packet_limits = lambda items: limits.extend(items) or set_limits(items)
-    await CreatorLimits(bench.host).fence_creators(dict([moved, own]), await bench.host.calls.sas())
+    await CreatorLimits(bench.host).limit_creators(dict([moved, own]), await bench.host.calls.sas())
     assert [each.hard for each in limits] == [CREATOR_LAST]
     assert not bench.events
 

@@ -139,7 +139,7 @@ async def test_unique_mark_is_blocked_before_the_real_keys_arrive(bench: Bench, 
     await bench.do(install_of(*tunnel))
 
     (traffic,) = bench.host.scopes.traffic(tunnel[1])
-    assert bench.host.blocks.holders(Traffic(traffic.remote, None, Scope(101, 0xFF)))
+    assert bench.host.blocks.entries_for(Traffic(traffic.remote, None, Scope(101, 0xFF)))
     calls = [each for each in bench.kernel.calls if each in ("import", "block", "replace_sas")]
     assert calls == ["import", "block", "replace_sas"]
     await bench.do(activate_of(*tunnel))

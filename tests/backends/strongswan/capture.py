@@ -6,15 +6,15 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
-from gossipsa.backends.strongswan.ha.ha_attributes import WireFormat, wire_formats_of_release
+from gossipsa.backends.strongswan.ha.ha_attributes import WireFormat, wire_formats_of_version
 from gossipsa.backends.strongswan.ha.ha_codec import HaMessage, decode
 from tests.vectors.strongswan_capture import DIRECTORY
 
-RELEASED, FIXED = wire_formats_of_release("5.9.8")
+RELEASED, FIXED = wire_formats_of_version("5.9.8")
 """As it was released, and with the fix of CVE-2026-132819."""
 
 FORMATS = tuple(
-    wire_format for release in ("5.9.8", "6.0.1", "6.0.2") for wire_format in wire_formats_of_release(release)
+    wire_format for release in ("5.9.8", "6.0.1", "6.0.2") for wire_format in wire_formats_of_version(release)
 )
 """Every one that there is."""
 

@@ -29,7 +29,7 @@ from gossipsa.backends.strongswan.importing.import_plan import (
     with_barrier,
 )
 from gossipsa.backends.strongswan.importing.listing import CharonListing
-from gossipsa.backends.strongswan.importing.suitability import CharonMeans
+from gossipsa.backends.strongswan.importing.suitability import CharonCapabilities
 from gossipsa.backends.strongswan.segments import borrowed_address
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.vici.sa_listing import ListedChild, ListedConnection
@@ -1178,7 +1178,7 @@ async def test_what_charon_had_no_room_for_is_sent_again(
             session = follower.charon._follower.session
             answers = await follower.charon._importer.install(
                 [each.state for each in clients],
-                means=CharonMeans(
+                capabilities=CharonCapabilities(
                     connections={"rw": ListedConnection(children={"net": ListedChild()})},
                     formats=session.wire_formats,
                     message_bytes_max=2048,

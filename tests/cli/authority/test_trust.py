@@ -8,7 +8,13 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from gossipsa.cli.authority.trust import ExpulsionError, KnownMember, KnownMesh, OwnIdentity, hand_over
+from gossipsa.cli.authority.trust import (
+    ExpulsionError,
+    KnownMember,
+    KnownMesh,
+    OwnIdentity,
+    install_trust_list,
+)
 from gossipsa.cli.commands import EXIT_CONFIGURATION, main
 from gossipsa.wire.authority import add_successor, retire, revoke
 from gossipsa.wire.identity import MeshIdentity
@@ -41,7 +47,7 @@ def _status(*members: KnownMember, own: MeshIdentity, version: int) -> KnownMesh
 def _hand(trust: TrustList, status: KnownMesh, **options: bool) -> tuple[list[str], int]:
     """What is said, and how often the list was handed over."""
     handed: list[TrustList] = []
-    said = hand_over(
+    said = install_trust_list(
         trust, status, lambda: handed.append(trust), **{"dry_run": False, "force": False, **options}
     )
     return said.lines(), len(handed)

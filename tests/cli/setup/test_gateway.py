@@ -153,7 +153,7 @@ def test_second_gateway_follows_the_first(gateway, copied):
     run(gateway, join)
     made = gateway.configuration
     assert (made.gateway.addresses.own, made.gateway.addresses.takes) == ((), (ip_network("192.0.2.100"),))
-    assert [str(each[0]) for each in made.address_means.linked.values()] == ["10.0.0.100"]
+    assert [str(each[0]) for each in made.address_backend.linked.values()] == ["10.0.0.100"]
     assert (made.gateway.swim, str(*made.verify.targets)) == (WAN, "10.0.0.53:53")
     assert gateway.settings[POOL] == str(*made.charon.address_pools) == "10.99.1.0/24"
     assert gateway.settings["charon.plugins.attr.dns"] == "10.0.0.53"
@@ -243,7 +243,7 @@ def test_keepalived_is_translated_and_stays_while_it_is_needed(gateway, is_maste
     assert "track_script check_dns is not copied" in printed
     made = gateway.configuration
     assert bool(made.gateway.addresses.own) == is_master
-    assert list(map(str, made.address_means.group[0].members)) == [
+    assert list(map(str, made.address_backend.group[0].members)) == [
         "192.0.2.100/24 dev wan",
         "10.0.0.100/24 dev lan",
     ]
@@ -306,14 +306,14 @@ def test_routed_address_warns_of_what_is_missing_and_passes_its_settings_on(gate
     assert "Add --site and the name" in printed
     assert "no site" in run(gateway, become_second_host(gateway, printed))
     joined = gateway.configuration
-    assert (joined.address_means.by, joined.address_means.announce_pools) == ("route", True)
+    assert (joined.address_backend.by, joined.address_backend.announce_pools) == ("route", True)
     assert list(map(str, joined.track.routes)) == ["198.18.0.1"]
 
 
 def test_a_gateway_that_had_a_routed_address_can_change_its_method(gateway):
     run(gateway, "--yes --address-method route --service-address 192.0.2.100")
     run(gateway, "--yes --address-method lan")
-    assert not gateway.configuration.address_means.announce_pools
+    assert not gateway.configuration.address_backend.announce_pools
 
 
 def test_precautions_are_checked_before_anything_changes(gateway, monkeypatch):

@@ -53,14 +53,14 @@ def test_drain_leaves_no_client_behind_that_is_being_called_and_waits_for_none_f
     cuts = faults.partition([client], cluster.hosts)
     faults.crash_host("g1")
     cluster.run_for(2 * SECOND_NS)
-    [taker] = cluster.holders_of(address)
+    [standby] = cluster.holders_of(address)
 
     # This is what `gossipsa addresses move` goes by.
-    [status] = [each for each in cluster.statuses()[taker].addresses if each.address == str(address)]
+    [status] = [each for each in cluster.statuses()[standby].addresses if each.address == str(address)]
     [without_copy] = set(status.takers) - set(status.kept)
     assert status.clients == 1
 
-    for name in sorted({"g2", "g3", "g4"} - {without_copy}, key=taker.__eq__):
+    for name in sorted({"g2", "g3", "g4"} - {without_copy}, key=standby.__eq__):
         faults.drain(name)
         cluster.run_for(SECOND_NS)
     cluster.run_for(3 * SECOND_NS)
@@ -68,7 +68,7 @@ def test_drain_leaves_no_client_behind_that_is_being_called_and_waits_for_none_f
     [holder] = cluster.holders_of(address)
     assert len(cluster.statuses()[holder].clients) == 1
     if wakes_up:
-        faults.mend(cuts)
+        faults.repair(cuts)
     cluster.run_for(20 * SECOND_NS)
     assert cluster.holders_of(address) == [without_copy]
     assert cluster.serves(cluster.hosts[without_copy], cluster.clients[client]) == wakes_up

@@ -28,10 +28,10 @@ def test_an_address_goes_on_within_a_second_of_the_death_of_its_gateway(lan):
     dead = lan.hosts["g0"]
     dead.stop()
     lan.run(900 * MS)
-    (taker,) = lan.holders(dead.home)
-    assert taker != "g0"
+    (standby,) = lan.holders(dead.home)
+    assert standby != "g0"
     lan.run(SETTLED_NS)
-    assert lan.holders(dead.home) == [taker]
+    assert lan.holders(dead.home) == [standby]
 
 
 def test_an_address_goes_on_though_it_was_there_before_the_taker():
@@ -60,7 +60,7 @@ def test_an_address_goes_on_though_its_holder_died_before_it_named_any_taker(see
     for name in ("g1", "g2"):
         # It hears of them later than they of it.
         (known,) = (each for each in lan.hosts[name].core if each.address == dead.home)
-        known.claims["g0"] = msgspec.structs.replace(known.claims["g0"], takers=())
+        known.claims["g0"] = msgspec.structs.replace(known.claims["g0"], standbys=())
     dead.stop()
     lan.run(3 * S)
     assert len(lan.holders(dead.home)) == 1
@@ -70,12 +70,12 @@ def test_the_next_taker_goes_on_when_the_first_one_dies_too(lan):
     dead = lan.hosts["g0"]
     dead.stop()
     lan.run(5 * S)
-    (taker,) = lan.holders(dead.home)
-    lan.hosts[taker].stop()
+    (standby,) = lan.holders(dead.home)
+    lan.hosts[standby].stop()
     lan.run(2 * S)
     (left,) = lan.holders(dead.home)
-    assert left not in ("g0", taker)
-    assert lan.holders(lan.hosts[taker].home) == [left]
+    assert left not in ("g0", standby)
+    assert lan.holders(lan.hosts[standby].home) == [left]
 
 
 def test_a_gateway_whose_ike_daemon_answers_keeps_its_address(lan):
@@ -89,10 +89,10 @@ def test_a_gateway_that_is_back_leaves_its_address_where_it_is(lan):
     dead = lan.hosts["g0"]
     dead.stop()
     lan.run(5 * S)
-    (taker,) = lan.holders(dead.home)
+    (standby,) = lan.holders(dead.home)
     dead.start()
     lan.run(SETTLED_NS)
-    assert lan.holders(dead.home) == [taker]
+    assert lan.holders(dead.home) == [standby]
 
 
 @pytest.mark.parametrize("seed", [1, 25, 36])
@@ -103,11 +103,11 @@ def test_a_gateway_that_boots_with_its_address_gives_it_up_to_whoever_serves_the
     dead = lan.hosts["g0"]
     dead.stop(keeps=True)
     lan.run(5 * S)
-    (taker,) = lan.held(dead.home)
+    (standby,) = lan.held(dead.home)
     dead.start()
     lan.run(2 * S)
-    assert lan.holders(dead.home) == [taker]
-    assert lan.neighbours[dead.home].name == taker
+    assert lan.holders(dead.home) == [standby]
+    assert lan.neighbours[dead.home].name == standby
 
 
 @pytest.mark.parametrize("seed", range(6))
@@ -115,12 +115,12 @@ def test_a_taker_whose_gossipsa_begins_anew_keeps_the_address(seed):
     """The gateway from which it took it is back before the taker has found its clients again."""
     lan = Lan(2, seed=seed)
     lan.run(5 * S)
-    former, taker = lan.hosts["g0"], lan.hosts["g1"]
+    former, standby = lan.hosts["g0"], lan.hosts["g1"]
     former.serves = former.home
     lan.is_deaf = True
     lan.cut = {frozenset(("g0", "g1"))}
     lan.run(5 * S)
-    taker.start()
+    standby.start()
     lan.cut.clear()
     lan.run(3 * S)
     assert lan.holders(former.home) == ["g1"]
@@ -130,11 +130,11 @@ def test_an_address_that_the_first_taker_cannot_take_goes_to_the_next(lan):
     dead = lan.hosts["g0"]
     dead.stop()
     lan.run(5 * S)
-    (taker,) = lan.holders(dead.home)
+    (standby,) = lan.holders(dead.home)
     dead.start()
-    lan.hosts[taker].refuses = True
+    lan.hosts[standby].refuses = True
     lan.run(5 * S)
-    lan.hosts[taker].stop()
+    lan.hosts[standby].stop()
     lan.run(5 * S)
     assert len(lan.holders(dead.home)) == 1
 
@@ -144,13 +144,13 @@ def test_an_address_that_its_taker_lost_unnoticed_goes_to_the_next(lan):
     dead = lan.hosts["g0"]
     dead.stop()
     lan.run(5 * S)
-    (taker,) = lan.holders(dead.home)
-    lan.hosts[taker].stop()
+    (standby,) = lan.holders(dead.home)
+    lan.hosts[standby].stop()
     lan.run(100 * MS)
-    lan.hosts[taker].start()
+    lan.hosts[standby].start()
     lan.run(10 * S)
     assert len(lan.holders(dead.home)) == 1
-    assert lan.holders(lan.hosts[taker].home) == [taker]
+    assert lan.holders(lan.hosts[standby].home) == [standby]
 
 
 def test_an_address_can_be_passed_on_by_plan(lan):
@@ -290,12 +290,12 @@ def test_an_address_returns_once_its_home_has_been_well_for_long_enough():
 def test_status_tells_who_holds_an_address_since_when_and_why(lan):
     lan.hosts["g0"].stop()
     lan.run(10 * S)
-    (taker,) = lan.holders(lan.hosts["g0"].home)
+    (standby,) = lan.holders(lan.hosts["g0"].home)
     for host in lan.hosts.values():
         if host.core is not None:
             found = {each.address: each for each in host.core.statuses(now_ns=lan.now_ns)}
             status = found[str(lan.hosts["g0"].home)]
-            assert (status.home, status.holder, status.reason) == ("g0", taker, "taken")
+            assert (status.home, status.holder, status.reason) == ("g0", standby, "taken")
             assert 8 <= status.since_s <= 10
             assert len(status.takers) == 1
             assert status.others == ()

@@ -17,7 +17,7 @@ SERVICE = Endpoint(ip_address("198.51.100.1"), 4500)
 S = 10**9
 
 
-class Taker:
+class Standby:
     """Calls one client from the service address."""
 
     def __init__(self):
@@ -51,8 +51,8 @@ class Taker:
 
 
 @pytest.fixture
-def taker():
-    return Taker()
+def standby():
+    return Standby()
 
 
 def refusal_of(request):
@@ -64,93 +64,93 @@ def refusal_of(request):
     return bytes(header)
 
 
-def test_client_is_called_once_its_refusal_has_come(taker):
-    assert taker.send()[1] == (), "the address is not here yet"
-    taker.has_address = True
-    taker.paths.address_came(SERVICE.address)
-    assert taker.paths.take_callable() == (taker.spis,)
-    (header,), (test,) = taker.send()
-    assert header.spi_i != taker.spis.initiator
-    taker.hear(refusal_of(test), source=Endpoint(taker.client.address, 1))
-    assert taker.paths.take_callable() == ()
-    taker.hear(refusal_of(test))
-    assert taker.paths.take_callable() == (taker.spis,)
-    (header,), _ = taker.send()
-    assert (header.spi_i, header.message_id) == (taker.spis.initiator, 3)
+def test_client_is_called_once_its_refusal_has_come(standby):
+    assert standby.send()[1] == (), "the address is not here yet"
+    standby.has_address = True
+    standby.paths.address_came(SERVICE.address)
+    assert standby.paths.take_callable() == (standby.spis,)
+    (header,), (test,) = standby.send()
+    assert header.spi_i != standby.spis.initiator
+    standby.hear(refusal_of(test), source=Endpoint(standby.client.address, 1))
+    assert standby.paths.take_callable() == ()
+    standby.hear(refusal_of(test))
+    assert standby.paths.take_callable() == (standby.spis,)
+    (header,), _ = standby.send()
+    assert (header.spi_i, header.message_id) == (standby.spis.initiator, 3)
 
 
-def test_an_open_way_is_tried_again_after_a_while_and_when_the_address_left(taker):
-    taker.has_address = True
-    taker.hear(refusal_of(taker.send()[1][0]))
-    assert taker.paths.is_open(SERVICE, taker.client)
-    taker.paths.advance(OPEN_NS)
-    assert not taker.paths.is_open(SERVICE, taker.client)
-    taker.hear(refusal_of(taker.send()[1][0]))
-    assert taker.paths.is_open(SERVICE, taker.client)
-    taker.paths.address_left(SERVICE.address)
-    assert not taker.paths.is_open(SERVICE, taker.client)
+def test_an_open_way_is_tried_again_after_a_while_and_when_the_address_left(standby):
+    standby.has_address = True
+    standby.hear(refusal_of(standby.send()[1][0]))
+    assert standby.paths.is_open(SERVICE, standby.client)
+    standby.paths.advance(OPEN_NS)
+    assert not standby.paths.is_open(SERVICE, standby.client)
+    standby.hear(refusal_of(standby.send()[1][0]))
+    assert standby.paths.is_open(SERVICE, standby.client)
+    standby.paths.address_left(SERVICE.address)
+    assert not standby.paths.is_open(SERVICE, standby.client)
 
 
-def test_a_client_whose_way_leads_elsewhere_is_never_called(taker):
-    taker.has_address = True
+def test_a_client_whose_way_leads_elsewhere_is_never_called(standby):
+    standby.has_address = True
     sent = 0
-    while (sending := taker.redirect.next_sending()) is not None:
-        taker.paths.advance(sent * S)
+    while (sending := standby.redirect.next_sending()) is not None:
+        standby.paths.advance(sent * S)
         sent += 1
-        assert all(peek_header(request).spi_i != taker.spis.initiator for request in sending[0])
+        assert all(peek_header(request).spi_i != standby.spis.initiator for request in sending[0])
     assert sent == len(TakeoverSettings().redirect_retransmit_ns)
 
 
-def test_any_packet_of_a_client_that_refuses_nothing_opens_the_way(taker):
-    taker.has_address = True
-    taker.send()
-    assert taker.paths.take_awaited() == {SERVICE.address: (taker.client.address,)}
-    taker.paths.hear_packet(source=Endpoint(taker.client.address, 1), destination=SERVICE)
-    assert taker.paths.take_callable() == ()
-    taker.paths.hear_packet(source=taker.client, destination=SERVICE)
-    assert taker.paths.take_callable() == (taker.spis,)
-    (header,), _ = taker.send()
-    assert (header.spi_i, header.message_id) == (taker.spis.initiator, 3)
+def test_any_packet_of_a_client_that_refuses_nothing_opens_the_way(standby):
+    standby.has_address = True
+    standby.send()
+    assert standby.paths.take_awaited() == {SERVICE.address: (standby.client.address,)}
+    standby.paths.hear_packet(source=Endpoint(standby.client.address, 1), destination=SERVICE)
+    assert standby.paths.take_callable() == ()
+    standby.paths.hear_packet(source=standby.client, destination=SERVICE)
+    assert standby.paths.take_callable() == (standby.spis,)
+    (header,), _ = standby.send()
+    assert (header.spi_i, header.message_id) == (standby.spis.initiator, 3)
 
 
-def test_clients_are_listened_for_until_they_have_come_or_were_given_up(taker):
-    taker.has_address = True
-    taker.send()
-    taker.paths.take_awaited()
-    taker.paths.hear_packet(source=taker.client, destination=SERVICE)
-    due_ns = taker.paths.next_deadline_ns()
-    assert taker.paths.take_awaited() == {}, "not at each change"
-    taker.paths.advance(due_ns)
-    assert taker.paths.take_awaited() == {SERVICE.address: ()}
-    taker.paths.advance(2 * OPEN_NS)
-    taker.send()
-    assert taker.paths.take_awaited() == {SERVICE.address: (taker.client.address,)}
-    taker.paths.advance(100 * S)
-    taker.paths.review()
-    assert taker.paths.take_awaited() == {SERVICE.address: ()}
-    assert taker.paths.next_deadline_ns() is None
+def test_clients_are_listened_for_until_they_have_come_or_were_given_up(standby):
+    standby.has_address = True
+    standby.send()
+    standby.paths.take_awaited()
+    standby.paths.hear_packet(source=standby.client, destination=SERVICE)
+    due_ns = standby.paths.next_deadline_ns()
+    assert standby.paths.take_awaited() == {}, "not at each change"
+    standby.paths.advance(due_ns)
+    assert standby.paths.take_awaited() == {SERVICE.address: ()}
+    standby.paths.advance(2 * OPEN_NS)
+    standby.send()
+    assert standby.paths.take_awaited() == {SERVICE.address: (standby.client.address,)}
+    standby.paths.advance(100 * S)
+    standby.paths.review()
+    assert standby.paths.take_awaited() == {SERVICE.address: ()}
+    assert standby.paths.next_deadline_ns() is None
 
 
-def test_a_client_that_was_tried_in_vain_before_the_address_came_is_heard(taker):
+def test_a_client_that_was_tried_in_vain_before_the_address_came_is_heard(standby):
     """Its gateway was cut off and came back, and is cut off again: no try is left for a while."""
-    while taker.redirect.next_sending() is not None:
+    while standby.redirect.next_sending() is not None:
         pass
-    taker.has_address = True
-    taker.paths.address_came(SERVICE.address)
-    assert taker.paths.take_awaited() == {SERVICE.address: (taker.client.address,)}
-    taker.paths.take_callable()
-    taker.paths.hear_packet(source=taker.client, destination=SERVICE)
-    assert taker.paths.take_callable() == (taker.spis,)
+    standby.has_address = True
+    standby.paths.address_came(SERVICE.address)
+    assert standby.paths.take_awaited() == {SERVICE.address: (standby.client.address,)}
+    standby.paths.take_callable()
+    standby.paths.hear_packet(source=standby.client, destination=SERVICE)
+    assert standby.paths.take_callable() == (standby.spis,)
 
 
-def test_client_that_sends_nothing_here_is_called_only_while_all_gateways_are_in_sight(taker):
-    taker.has_address = True
-    taker.send()
-    taker.sees_all = True
-    assert not taker.paths.is_open(SERVICE, taker.client), "one may have gone unnoticed"
-    taker.paths.advance(2 * S)
-    taker.sees_all = False
-    assert not taker.paths.is_open(SERVICE, taker.client)
-    taker.sees_all = True
-    headers, _ = taker.send()
+def test_client_that_sends_nothing_here_is_called_only_while_all_gateways_are_in_sight(standby):
+    standby.has_address = True
+    standby.send()
+    standby.sees_all = True
+    assert not standby.paths.is_open(SERVICE, standby.client), "one may have gone unnoticed"
+    standby.paths.advance(2 * S)
+    standby.sees_all = False
+    assert not standby.paths.is_open(SERVICE, standby.client)
+    standby.sees_all = True
+    headers, _ = standby.send()
     assert [header.message_id for header in headers] == [3]

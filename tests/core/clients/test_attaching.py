@@ -77,7 +77,7 @@ def test_attachments_never_displace_a_standby_from_a_ticket(sizes: list[int], ga
 
 @pytest.mark.parametrize("order", [1, -1])
 def test_a_restarted_owner_prefers_the_copy_that_has_attachments(order: int) -> None:
-    bare = record(long_state()).as_brought()
+    bare = record(long_state()).as_from_ticket()
     whole = msgspec.structs.replace(bare, attachments=(Attachment(name="a", value=b"1"),))
     recovery = RecoveryRequester(me=bare.owner, now_ns=0)
     for name, returned in (("old", bare), ("new", whole))[::order]:

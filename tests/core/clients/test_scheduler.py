@@ -82,7 +82,7 @@ def called_functions() -> Iterator[set[CodeType]]:
 
 def unreached_handlers(core, schedulers) -> set[str]:
     """Return the parts' deadline, timer, end-of-run and membership methods that no scheduler calls."""
-    other = core._mesh.holder(MEMBER.name)
+    other = core._mesh.instance(MEMBER.name)
     now_ns = core._last_run_ns
     with called_functions() as called:
         for scheduler in schedulers:

@@ -84,7 +84,7 @@ class OneGateway(Parts):
             outbox=Outbox(),
             random=random,
             entropy=random.randbytes,
-            called_owners=(),
+            redirected_owners=(),
         )
         self.ike_daemon.started()
         self.places = self.service_addresses.places
@@ -117,7 +117,7 @@ class OneGateway(Parts):
 
     def own(self, record=None, *, copies=()):
         """Own a client whose record the given replicas have acknowledged."""
-        context = self.cases.own(record or record_of(ME))
+        context = self.contexts.own(record or record_of(ME))
         context.owned.record = replace(context.record, replicas=copies)
         context.owned.copies.update({each: Copy(acknowledged=context.record.sequence) for each in copies})
         return context
@@ -127,11 +127,11 @@ class OneGateway(Parts):
         record = record or record_of()
         self.peers.fail(OWNER)
         self.keep(record)
-        context = self.cases.begin_takeover(record.client, TakeoverAttempt.of(record), now_ns=NOW)
+        context = self.contexts.begin_takeover(record.client, TakeoverAttempt.of(record), now_ns=NOW)
         if self.places.is_here(ADDRESS):
             context.attempt.with_address = ADDRESS
         assert self.coordinator._numbers.choose(context.attempt, record)
-        self.cases.fire(context, Event.OWNER_CONSENTED, now_ns=NOW)
+        self.contexts.fire(context, Event.OWNER_CONSENTED, now_ns=NOW)
         self.takeovers.fill_slots(now_ns=NOW)
         self.takeovers.installed(context, now_ns=NOW)
         assert context.state is State.REDIRECTING
@@ -139,13 +139,13 @@ class OneGateway(Parts):
 
     def tick(self, after_ns):
         self.places.advance(NOW + after_ns)
-        self.cases.deadlines.tick(now_ns=NOW + after_ns)
+        self.contexts.deadlines.tick(now_ns=NOW + after_ns)
 
     def sent(self, kind):
         """Take the messages of a kind from the outbox, by recipient."""
         messages = self.outbox.messages
         self.outbox.messages = [each for each in messages if not isinstance(each[1], kind)]
-        return {self.peers.holder(to): message for to, message in messages if isinstance(message, kind)}
+        return {self.peers.instance(to): message for to, message in messages if isinstance(message, kind)}
 
     def done(self, kind):
         """Take the effects of a kind from the outbox."""

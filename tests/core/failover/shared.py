@@ -65,10 +65,10 @@ def make_shared(
         replicator=replicator,
         store=RecordStore(ledger, UNOBSERVED),
         ledger=ledger,
-        told_addresses=AdvertisedAddresses(
+        advertised_addresses=AdvertisedAddresses(
             me=me.gateway, own=own, peers=peers, places=no_service_addresses(peers)
         ),
-        cases=ClientContexts(replicator, UNOBSERVED),
+        contexts=ClientContexts(replicator, UNOBSERVED),
         notifications=UNOBSERVED,
         uplink=uplink,
         isolation=Isolation(uplink),

@@ -21,7 +21,7 @@ def test_released_client_is_not_taken_over(is_leaving):
         parts.coordinator.leave(now_ns=mesh.now_ns)
     owner = GatewayInstance(OWNER, record.epoch.boot)
     parts.coordinator.hear_release(owner, (RecordVersion.of(record),), now_ns=mesh.now_ns)
-    assert parts.cases.is_being_taken(client) is not is_leaving
+    assert parts.contexts.is_being_taken(client) is not is_leaving
 
 
 def test_takeover_in_progress_is_ended():
@@ -30,9 +30,9 @@ def test_takeover_in_progress_is_ended():
     mesh.silent.add(client)
     mesh.kill(OWNER)
     mesh.wait(3)
-    assert parts_of(mesh, "b").cases.is_being_taken(client)
+    assert parts_of(mesh, "b").contexts.is_being_taken(client)
     mesh.give("b", inputs.LeaveRequested())
-    assert not parts_of(mesh, "b").cases.is_being_taken(client)
+    assert not parts_of(mesh, "b").contexts.is_being_taken(client)
 
 
 @pytest.mark.parametrize("is_leaving", [False, True])

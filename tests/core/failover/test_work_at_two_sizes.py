@@ -50,7 +50,7 @@ def test_commits_wait_for_a_slow_host_and_the_other_clients_stay_in_their_group(
     holder = mesh.wait_for(ActivateClient)
     mesh.wait(1)
     assert len(mesh.named_in(ActivateClient)) < FEW / 2
-    assert mesh.cores[holder]._clients._parts.cases.deferred
+    assert mesh.cores[holder]._clients._parts.contexts.deferred
 
 
 def test_a_charon_that_stops_before_the_last_release_ends_no_session():

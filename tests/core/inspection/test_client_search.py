@@ -34,13 +34,13 @@ def client(identity: Identity, *virtual: IPv4Address | IPv6Address):
     return made, ike_sa
 
 
-def is_found(text, made, ike_sa) -> bool:
+def is_adopted(text, made, ike_sa) -> bool:
     search = ClientSearch(text)
-    means = search.means(names_of(ike_sa), numbers=numbers_of(made, ike_sa))
+    matches = search.matches(names_of(ike_sa), numbers=numbers_of(made, ike_sa))
     # What is found must leave its trace in what is looked at first, encoded or not.
     for data in (traces_of(made, ike_sa), encode([made, ike_sa])):
-        assert search.leaves_trace_in(data) or not means
-    return means
+        assert search.leaves_trace_in(data) or not matches
+    return matches
 
 
 MAIL = client(Identity(3, b"Alice.Smith@Example.org"), IPv4Address("10.99.0.5"), IPv6Address("2001:db8::5"))
@@ -80,11 +80,11 @@ KEY_ID = client(Identity(11, bytes.fromhex("0badcafe")))
     ],
 )
 def test_client_is_found_by_what_people_call_it(text, wanted):
-    assert is_found(text, *wanted)
+    assert is_adopted(text, *wanted)
 
 
 @pytest.mark.parametrize(
     "text", ["", " ", "alic", "example.org", "10.99.0", "10", "10.99.0.50", "@", MAIL[0].hex()[:4]]
 )
 def test_part_of_a_name_means_nobody(text):
-    assert not any(is_found(text, *other) for other in (MAIL, CERTIFICATE, HOST))
+    assert not any(is_adopted(text, *other) for other in (MAIL, CERTIFICATE, HOST))

@@ -9,7 +9,7 @@ from itertools import pairwise
 import msgspec
 import pytest
 
-from gossipsa.core.mesh.introductions import Answered, CallKind, Introductions
+from gossipsa.core.mesh.introductions import Answered, AttemptKind, Introductions
 from gossipsa.core.model.effects import Effect, SendDatagram, SendFrame
 from gossipsa.core.model.inputs import DatagramReceived, FrameReceived
 from gossipsa.core.model.outbox import Outbox
@@ -88,7 +88,7 @@ def test_both_know_each_other_after_one_exchange() -> None:
     assert there == HERE
     (answer,) = b.sent()
     answered = a.introductions.hear_answer(answer.data, THERE, now_ns=0)
-    assert answered == Answered(GatewayName("b"), THERE, CallKind.SEED, trust_version=1)
+    assert answered == Answered(GatewayName("b"), THERE, AttemptKind.SEED, trust_version=1)
     assert GatewayName("b") in a.keyring
     assert GatewayName("a") in b.keyring
 
@@ -188,7 +188,7 @@ def test_seed_that_is_ourselves_is_no_seed() -> None:
 def test_calls_out_of_turn_are_few_and_bounded() -> None:
     a = Side("a", HERE)
     for number in range(1_000):
-        a.introductions.call(Endpoint(IPv4Address("198.51.100.0") + number % 200, number), now_ns=0)
+        a.introductions.introduce(Endpoint(IPv4Address("198.51.100.0") + number % 200, number), now_ns=0)
     assert len(a.tick(0)) == 256
     for second in range(1, 60):
         a.tick(second * 1_000 * MS)
@@ -198,7 +198,7 @@ def test_calls_out_of_turn_are_few_and_bounded() -> None:
 def test_gateway_that_speaks_to_us_is_called_no_more_unless_it_is_a_seed() -> None:
     a = Side("a", HERE)
     a.start(ELSEWHERE)
-    a.introductions.call(THERE, now_ns=0)
+    a.introductions.introduce(THERE, now_ns=0)
     assert {sent.destination for sent in a.tick(0)} == {ELSEWHERE, THERE}
     for endpoint in (ELSEWHERE, THERE):
         a.introductions.acquainted(endpoint)
@@ -216,7 +216,7 @@ def test_call_in_vain_goes_over_the_stream_and_is_answered_over_it() -> None:
     (answer,) = b.framed()
     assert (answer.to, answer.destination) == (None, HERE)
     answered = a.introductions.hear_answer(answer.data, None, now_ns=200 * MS)
-    assert answered == Answered(GatewayName("b"), THERE, CallKind.SEED, trust_version=1)
+    assert answered == Answered(GatewayName("b"), THERE, AttemptKind.SEED, trust_version=1)
 
 
 def test_nobody_is_connected_to_where_no_gateway_of_the_mesh_said_it_is() -> None:

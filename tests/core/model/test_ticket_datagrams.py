@@ -5,7 +5,7 @@ from ipaddress import ip_address
 import msgspec
 import pytest
 
-from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_answer, decode_knock
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_answer, decode_keepalive
 from gossipsa.core.model.ticket_datagrams import (
     TICKET_BYTES_MAX,
     BringTicket,
@@ -55,7 +55,7 @@ CLEAR: tuple[ClearMessage, ...] = (
     StandBy(owner=HERE),
     ASKED,
     sign_resume(HELPER, asked=ASKED, ticket=b"t" * TICKET_BYTES_MAX),
-    Outcome(cookie=ASKED.cookie, result=Result.CALLING),
+    Outcome(cookie=ASKED.cookie, result=Result.REDIRECTING),
 )
 
 
@@ -102,7 +102,7 @@ def test_ike_daemon_finds_no_such_ike_sa_and_need_not_answer() -> None:
 
 def test_none_is_taken_for_a_knock() -> None:
     for data in all_datagrams():
-        assert decode_knock(data) is None
+        assert decode_keepalive(data) is None
         assert decode_answer(data) is None
 
 

@@ -19,9 +19,9 @@ def test_chain_of_takers_is_remembered_without_repetition_and_within_its_bound(
 ) -> None:
     record = make_record(1)
     owners = [record.owner]
-    for counter, taker in enumerate(takers, start=2):
-        record = record.succeeded_by(taker, Epoch(counter, BootId(bytes(16))))
-        owners.append(taker)
+    for counter, standby in enumerate(takers, start=2):
+        record = record.succeeded_by(standby, Epoch(counter, BootId(bytes(16))))
+        owners.append(standby)
     latest_first = list(dict.fromkeys(reversed(owners)))
     assert record.owner == latest_first[0]
     assert list(record.former_owners) == latest_first[1:][:FORMER_OWNERS_MAX]

@@ -69,7 +69,10 @@ def test_ceilings_are_raised_as_in_the_record_itself(record, ceiling) -> None:
     packed, ceilings = Packer().pack(record), {key.outbound_spi: ceiling for key in record.keys[:1]}
     packed.raise_ceilings(ceilings)
     assert packed.data == Packer().pack(record.with_ceilings(ceilings)).data
-    assert (packed.keys, packed.is_brought) == (record.with_ceilings(ceilings).keys, record.is_brought)
+    assert (packed.keys, packed.is_from_ticket) == (
+        record.with_ceilings(ceilings).keys,
+        record.is_from_ticket,
+    )
 
 
 @given(records(), READINGS)

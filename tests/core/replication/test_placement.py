@@ -21,9 +21,9 @@ MS = 1_000_000
 def make(
     name: str, ms: float = 1, *, site: str = "", zone: str = "", capacity: int = 100, records: int = 0
 ) -> Candidate:
-    holder = GatewayInstance(GatewayName(name), BootId(name.encode().ljust(16, b".")[:16]))
+    instance = GatewayInstance(GatewayName(name), BootId(name.encode().ljust(16, b".")[:16]))
     return Candidate(
-        holder=holder,
+        instance=instance,
         round_trip_ns=int(ms * MS),
         site=site,
         zone=zone,
@@ -38,11 +38,11 @@ def placement(*, owner: str = "me", site: str = "s0", zone: str = "z0", **change
 
 
 def names(shards: ShardMap) -> set[str]:
-    return {holder.gateway for replicas in shards for holder in replicas}
+    return {instance.gateway for replicas in shards for instance in replicas}
 
 
 def shares(shards: ShardMap) -> Counter[str]:
-    return Counter(holder.gateway for replicas in shards for holder in replicas)
+    return Counter(instance.gateway for replicas in shards for instance in replicas)
 
 
 candidates = st.lists(
@@ -55,7 +55,7 @@ candidates = st.lists(
         capacity=st.sampled_from((0, 1, 50, 100)),
         records=st.integers(0, 1000),
     ),
-    unique_by=lambda candidate: candidate.holder,
+    unique_by=lambda candidate: candidate.instance,
     max_size=12,
 )
 near_or_far = st.builds(
@@ -65,7 +65,7 @@ near_or_far = st.builds(
     st.sampled_from((50, 100, 200)),
 )
 in_zones_of_their_own = st.lists(
-    near_or_far, unique_by=lambda candidate: candidate.holder, min_size=3, max_size=6
+    near_or_far, unique_by=lambda candidate: candidate.instance, min_size=3, max_size=6
 )
 """As many as are candidates at once, so that none pushes another out."""
 
@@ -76,7 +76,7 @@ def test_every_shard_has_as_many_replicas_as_wanted_or_as_there_are(
     found: list[Candidate], replicas: int
 ) -> None:
     shards = placement(replicas=replicas, candidates=12, load_percent_max=10_000).choose(found)
-    fit = {candidate.holder for candidate in found if candidate.capacity}
+    fit = {candidate.instance for candidate in found if candidate.capacity}
     for chosen in shards:
         assert len(set(chosen)) == len(chosen) == min(replicas, len(fit))
         assert set(chosen) <= fit
@@ -101,26 +101,26 @@ def test_jitter_moves_nothing(found: list[Candidate], factors: list[float]) -> N
 
 
 @settings(max_examples=60, deadline=None)
-@given(st.lists(near_or_far, min_size=6, max_size=12, unique_by=lambda each: each.holder), near_or_far)
+@given(st.lists(near_or_far, min_size=6, max_size=12, unique_by=lambda each: each.instance), near_or_far)
 def test_a_newcomer_moves_what_it_wins_and_what_the_one_had_that_it_pushes_out(
     found: list[Candidate], newcomer: Candidate
 ) -> None:
     """As many gateways as can be candidates, or more: one that comes near enough takes another's place."""
-    found = [candidate for candidate in found if candidate.holder != newcomer.holder]
+    found = [candidate for candidate in found if candidate.instance != newcomer.instance]
     chosen = placement()
     before, after = chosen.choose(found), chosen.choose([*found, newcomer])
     pushed_out = names(before) - names(after)
     for old, new in zip(before, after, strict=True):
-        one, two = ({holder.gateway for holder in replicas} for replicas in (old, new))
+        one, two = ({instance.gateway for instance in replicas} for replicas in (old, new))
         moved = two - one
         assert len(moved) <= 1
-        assert not moved or newcomer.holder.gateway in moved or pushed_out & one
+        assert not moved or newcomer.instance.gateway in moved or pushed_out & one
 
 
 def check_movement(before: ShardMap, after: ShardMap, name: str) -> None:
     """Only shards that gain or lose `name` change, and by one replica each."""
     for old, new in zip(before, after, strict=True):
-        one, two = ({holder.gateway for holder in replicas} for replicas in (old, new))
+        one, two = ({instance.gateway for instance in replicas} for replicas in (old, new))
         if (name in one) == (name in two):
             assert one == two
         else:
@@ -156,7 +156,7 @@ def test_a_change_of_one_candidate_moves_only_what_it_wins_or_loses(
     chosen = placement()
     before = chosen.choose(found)
     after = chosen.choose(changed)
-    check_movement(before, after, found[index].holder.gateway)
+    check_movement(before, after, found[index].instance.gateway)
     # And back: it is as if nothing had been.
     assert chosen.choose(found) == before
 
@@ -166,9 +166,9 @@ def test_a_change_of_one_candidate_moves_only_what_it_wins_or_loses(
 def test_a_restarted_replica_keeps_its_shards(found: list[Candidate]) -> None:
     chosen = placement()
     before = chosen.choose(found)
-    holder = found[0].holder
+    instance = found[0].instance
     restarted = msgspec.structs.replace(
-        found[0], holder=msgspec.structs.replace(holder, boot=BootId(bytes(16)))
+        found[0], instance=msgspec.structs.replace(instance, boot=BootId(bytes(16)))
     )
     after = chosen.choose([restarted, *found[1:]])
     assert [{each.gateway for each in replicas} for replicas in before] == [
@@ -199,7 +199,7 @@ def test_shares_follow_capacities(found: list[Candidate], owner: str, replicas: 
         wanted = chance(candidate, [each for each in even if each != candidate], replicas)
         # Five standard deviations of a binomial distribution.
         deviation = (SHARD_COUNT * wanted * (1 - wanted)) ** 0.5
-        assert abs(counts[candidate.holder.gateway] - SHARD_COUNT * wanted) <= 5 * deviation
+        assert abs(counts[candidate.instance.gateway] - SHARD_COUNT * wanted) <= 5 * deviation
 
 
 @pytest.mark.parametrize(("gateways", "times"), [(3, 1.4), (6, 1.8)])
@@ -210,8 +210,8 @@ def test_twice_the_capacity_brings_less_than_twice_the_copies(gateways: int, tim
     total: Counter[str] = Counter()
     for owner in range(30):
         total += shares(placement(owner=f"o{owner}").choose([large, *others]))
-    mean = sum(total[other.holder.gateway] for other in others) / len(others)
-    assert total[large.holder.gateway] / mean == pytest.approx(times, abs=0.1)
+    mean = sum(total[other.instance.gateway] for other in others) / len(others)
+    assert total[large.instance.gateway] / mean == pytest.approx(times, abs=0.1)
 
 
 def test_load_of_many_owners_is_even() -> None:
@@ -239,7 +239,7 @@ def test_the_nearest_of_the_replicas_takes_over_first() -> None:
     far, near, middle = make("far", 90), make("near", 5), make("middle", 30)
     rank = {"near": 0, "middle": 1, "far": 2}
     for replicas in placement().choose([far, near, middle]):
-        order = [rank[holder.gateway] for holder in replicas]
+        order = [rank[instance.gateway] for instance in replicas]
         assert order == sorted(order)
 
 
@@ -279,16 +279,16 @@ def test_of_our_zone_another_site_goes_before_nearness() -> None:
 def test_replicas_are_in_different_zones_though_one_zone_has_all_the_nearest() -> None:
     found = [make(f"near{number}", 1, zone="z1") for number in range(8)] + [make("far", 100, zone="z2")]
     for replicas in placement().choose(found):
-        assert "far" in {holder.gateway for holder in replicas}
+        assert "far" in {instance.gateway for instance in replicas}
 
 
 @settings(max_examples=40, deadline=None)
 @given(candidates)
 def test_two_replicas_share_a_zone_only_if_there_is_no_other(found: list[Candidate]) -> None:
-    zones = {candidate.holder: candidate.zone for candidate in found}
+    zones = {candidate.instance: candidate.zone for candidate in found}
     there = {candidate.zone for candidate in found if candidate.capacity and candidate.zone not in ("", "z0")}
     for chosen in placement(load_percent_max=10_000).choose(found):
-        apart = [zones[holder] for holder in chosen if zones[holder]]
+        apart = [zones[instance] for instance in chosen if zones[instance]]
         if len(apart) == 2 and apart[0] == apart[1]:
             assert len(there) <= 1
 
@@ -297,7 +297,7 @@ def chosen_by(chosen: Placement, found: Collection[Candidate], name: str) -> set
     return {
         shard
         for shard, replicas in enumerate(chosen.choose(found))
-        if name in {holder.gateway for holder in replicas}
+        if name in {instance.gateway for instance in replicas}
     }
 
 

@@ -71,7 +71,7 @@ class JudgingMesh(Mesh):
 def test_a_copy_that_cannot_be_used_does_not_count_and_another_gateway_gets_one():
     mesh = JudgingMesh({B: MISSING})
     owned = mesh.connect()
-    assert set(owned.takers()) == {C, D}
+    assert set(owned.standbys()) == {C, D}
     assert mesh.owner.copies() == {2: 1}
     assert not mesh.owner.lack
     # It is no taker, and so the last one; but it finds out when it could be.
@@ -85,7 +85,7 @@ def test_a_client_that_nobody_can_take_keeps_its_copies_and_is_offered_once():
     assert set(owned.copies) == {B, C}
     assert client_id(1) not in mesh.stores[D]
     assert mesh.owner.copies() == {0: 1}
-    assert mesh.owner.immovable.counts == {IneligibleReason.NO_CONNECTION: 1}
+    assert mesh.owner.unprotected.counts == {IneligibleReason.NO_CONNECTION: 1}
     assert not mesh.owner.lack, "there is no lack of what cannot be had"
     told = dict(mesh.told)
     for _ in range(10):
@@ -97,16 +97,16 @@ def test_who_has_new_means_is_tried_again():
     mesh = JudgingMesh(dict.fromkeys((B, C, D), MISSING))
     owned = mesh.connect()
     mesh.refusals.pop(D)
-    mesh.tell(D, (), has_new_means=True)
+    mesh.tell(D, (), has_new_capabilities=True)
     mesh.settle()
-    assert owned.takers() == (D,)
+    assert owned.standbys() == (D,)
     assert mesh.owner.copies() == {1: 1}
     assert mesh.owner.lack.since_ns is not None
     mesh.refusals.clear()
     mesh.settle()
-    assert set(owned.takers()) == set(owned.copies) == {B, C}
+    assert set(owned.standbys()) == set(owned.copies) == {B, C}
     assert mesh.owner.copies() == {2: 1}
-    assert not mesh.owner.immovable
+    assert not mesh.owner.unprotected
 
 
 def test_what_no_gateway_could_do_is_asked_of_no_further_one():
@@ -114,7 +114,7 @@ def test_what_no_gateway_could_do_is_asked_of_no_further_one():
     mesh = JudgingMesh(dict.fromkeys((B, C), reason))
     mesh.connect()
     assert mesh.told == {"b": 1, "c": 1}
-    assert mesh.owner.immovable.counts == {IneligibleReason.TRANSPORT_MODE: 1}
+    assert mesh.owner.unprotected.counts == {IneligibleReason.TRANSPORT_MODE: 1}
 
 
 def test_a_client_with_other_demands_is_offered_again():
@@ -129,7 +129,7 @@ def test_a_client_with_other_demands_is_offered_again():
     beet = msgspec.structs.replace(rekeyed, mode=IpsecMode.BEET)
     mesh.owner.change(client_id(1), msgspec.structs.replace(owned.record.state, children=(beet,)))
     mesh.settle()
-    assert owned.takers() == (D,)
+    assert owned.standbys() == (D,)
 
 
 @pytest.mark.parametrize("boot", ["same", "other"])
@@ -141,7 +141,7 @@ def test_a_refusal_outlives_a_silence_but_not_a_restart(boot):
     back = B if boot == "same" else msgspec.structs.replace(B, boot=b"n" * 16)
     mesh.owner.place(everywhere(back, C), alive=(back, C, D), reserves=everywhere(D))
     assert (back in owned.refusals) == (boot == "same")
-    assert B not in owned.takers()
+    assert B not in owned.standbys()
 
 
 def test_clients_that_leave_are_forgotten():
@@ -149,6 +149,6 @@ def test_clients_that_leave_are_forgotten():
     mesh.connect()
     mesh.owner.disown(client_id(1))
     assert mesh.owner.copies() == {}
-    assert not mesh.owner.immovable
+    assert not mesh.owner.unprotected
     mesh.owner.place(everywhere(D), alive=(D,), reserves=((),) * SHARD_COUNT)
     assert mesh.now_ns > SECOND

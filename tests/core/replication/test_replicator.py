@@ -207,7 +207,7 @@ def test_key_that_was_there_before_us_gives_nobody_lanes_and_is_replaced() -> No
     mesh.settle()
     child = make_child(state.ike_sa.spis, mesh.random)
     changed = msgspec.structs.replace(state, children=(child,))
-    owned = mesh.owner.change(client_id(1), changed, is_found=True)
+    owned = mesh.owner.change(client_id(1), changed, is_adopted=True)
     assert owned is not None
     mesh.settle()
     (key_id,) = key_ids(owned.record)
@@ -219,13 +219,13 @@ def test_key_that_was_there_before_us_gives_nobody_lanes_and_is_replaced() -> No
 def test_whom_a_client_obeyed_is_not_known_if_it_was_there_before_its_record() -> None:
     mesh = Mesh()
     fresh = mesh.owner.create(client_id(1), make_client_state(mesh.random)).record
-    assert fresh.obeyed == SentRequest(spis=fresh.state.ike_sa.spis, message_id=0)
+    assert fresh.last_confirmed == SentRequest(spis=fresh.state.ike_sa.spis, message_id=0)
     found = mesh.owner.create(client_id(2), make_client_state(mesh.random, message_id_initiator=7)).record
-    assert found.obeyed is None
-    mesh.owner.note_obeyed(client_id(2), SentRequest(spis=found.state.ike_sa.spis, message_id=7))
+    assert found.last_confirmed is None
+    mesh.owner.note_confirmed(client_id(2), SentRequest(spis=found.state.ike_sa.spis, message_id=7))
     owned = mesh.owner.get(client_id(2))
     assert owned is not None
-    assert owned.record.obeyed == SentRequest(spis=found.state.ike_sa.spis, message_id=8)
+    assert owned.record.last_confirmed == SentRequest(spis=found.state.ike_sa.spis, message_id=8)
 
 
 def test_nothing_is_sent_twice_without_need() -> None:
@@ -261,7 +261,7 @@ def test_copy_for_want_of_another_stays_at_no_gateway_that_is_emptied() -> None:
     mesh.owner.place(everywhere(B), alive=(B, C))
     mesh.settle()
     assert client_id(1) in mesh.stores[C]
-    mesh.owner.place(everywhere(B), alive=(B, C), emptied=(C,))
+    mesh.owner.place(everywhere(B), alive=(B, C), draining=(C,))
     mesh.settle()
     assert client_id(1) not in mesh.stores[C]
     assert client_id(1) in mesh.stores[B]

@@ -207,7 +207,7 @@ def test_very_many_clients_are_placed_anew_step_by_step() -> None:
     for _ in range(20):
         mesh.settle()
     assert mesh.owner.copies() == {2: clients}
-    assert C not in mesh.owner.holders()
+    assert C not in mesh.owner.replicas()
 
 
 def test_client_that_changes_before_it_is_placed_anew_is_placed_all_the_same() -> None:
@@ -221,7 +221,7 @@ def test_client_that_changes_before_it_is_placed_anew_is_placed_all_the_same() -
         mesh.settle()
     assert owned.record.replicas == (B, D)
     assert set(owned.acknowledged_by()) == {B, D}
-    assert mesh.owner.holders() == (B, D)
+    assert mesh.owner.replicas() == (B, D)
 
 
 def test_placing_comes_to_its_end_though_it_is_asked_for_meanwhile() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.core.swim.anti_entropy import VERDICTS_MAX, TableDigest, tag_of
+from gossipsa.core.swim.anti_entropy import DECLARATIONS_MAX, TableDigest, tag_of
 from gossipsa.core.swim.messages import DIGEST_BUCKETS, FINGERPRINT_BYTES, MemberState
 from gossipsa.identifiers import BootId, GatewayName
 from sim.mesh.network import names
@@ -109,6 +109,6 @@ def test_after_a_partition_few_verdicts_travel_and_all_members_are_found_to_have
     us = members[0]
     difference = ours.compare(buckets, theirs.versions(buckets), about_us=lambda name: name == us)
     assert set(difference.returned) == set(members[200:])
-    assert len(difference.lacking) == VERDICTS_MAX
-    assert VERDICTS_MAX <= len(difference.wanted) <= VERDICTS_MAX + 1
+    assert len(difference.lacking) == DECLARATIONS_MAX
+    assert DECLARATIONS_MAX <= len(difference.wanted) <= DECLARATIONS_MAX + 1
     assert tag_of(us) in difference.wanted

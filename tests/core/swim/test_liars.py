@@ -77,7 +77,7 @@ class Mesh:
     def lie(self, *updates: Update, to: list[GatewayName] | None = None) -> None:
         """The liar tells everybody, or some."""
         host = self.network.hosts[self.liar]
-        packet = SwimPacket(boot=boot_id(self.liar, host.boots), updates=updates)
+        packet = SwimPacket(boot=boot_id(self.liar, host.starts), updates=updates)
         for name in self.others if to is None else to:
             receiver = self.network.hosts[name]
             if receiver.swim is not None:

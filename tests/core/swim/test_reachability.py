@@ -13,10 +13,10 @@ from gossipsa.core.swim.reachability import (
     LAPSES_TO_CLOSE,
     RECENT_NS,
     TRANSITIONS,
+    MeshPath,
     Reachability,
     Transport,
     TransportStanding,
-    Way,
 )
 from gossipsa.core.swim.settings import MILLISECOND_NS, SECOND_NS
 from gossipsa.identifiers import GatewayName
@@ -24,17 +24,17 @@ from sim.mesh.network import Network
 from tests.core.swim.claims import OTHERS, THEM
 
 NOW_NS = 100 * SECOND_NS
-DATAGRAMS = frozenset({Way.DATAGRAMS_OUT, Way.DATAGRAMS_IN})
+DATAGRAMS = frozenset({MeshPath.DATAGRAMS_OUT, MeshPath.DATAGRAMS_IN})
 
 
-def lapse(ways: Reachability, transport: Transport, count: int, name: GatewayName = THEM) -> None:
+def lapse(paths: Reachability, transport: Transport, count: int, name: GatewayName = THEM) -> None:
     for _ in range(count):
-        ways.tried(name, transport, answered=False, now_ns=NOW_NS - RECENT_NS)
+        paths.tried(name, transport, answered=False, now_ns=NOW_NS - RECENT_NS)
 
 
-def answer(ways: Reachability, transport: Transport, count: int) -> None:
+def answer(paths: Reachability, transport: Transport, count: int) -> None:
     for _ in range(count):
-        ways.tried(THEM, transport, answered=True, now_ns=NOW_NS)
+        paths.tried(THEM, transport, answered=True, now_ns=NOW_NS)
 
 
 # The table.
@@ -55,85 +55,87 @@ def test_one_trial_neither_closes_nor_opens() -> None:
 
 @pytest.mark.parametrize("transport", Transport)
 def test_way_closes_after_lapses_in_a_row_and_opens_after_answers_in_a_row(transport: Transport) -> None:
-    ways = Reachability()
-    lapse(ways, transport, LAPSES_TO_CLOSE[transport] - 1)
-    answer(ways, transport, 1)
-    lapse(ways, transport, LAPSES_TO_CLOSE[transport] - 1)
-    assert ways.take_changes(now_ns=NOW_NS) == []
-    lapse(ways, transport, 1)
-    closed = frozenset({Way.STREAM}) if transport is Transport.STREAM else DATAGRAMS
-    assert ways.take_changes(now_ns=NOW_NS) == [(THEM, closed)]
-    assert ways.closed(THEM) == closed
-    answer(ways, transport, ANSWERS_TO_OPEN - 1)
-    lapse(ways, transport, 1)
-    answer(ways, transport, ANSWERS_TO_OPEN - 1)
-    assert ways.take_changes(now_ns=NOW_NS) == []
-    answer(ways, transport, 1)
-    assert ways.take_changes(now_ns=NOW_NS) == [(THEM, frozenset())]
-    assert ways.closed(THEM) == frozenset()
+    paths = Reachability()
+    lapse(paths, transport, LAPSES_TO_CLOSE[transport] - 1)
+    answer(paths, transport, 1)
+    lapse(paths, transport, LAPSES_TO_CLOSE[transport] - 1)
+    assert paths.take_changes(now_ns=NOW_NS) == []
+    lapse(paths, transport, 1)
+    closed = frozenset({MeshPath.STREAM}) if transport is Transport.STREAM else DATAGRAMS
+    assert paths.take_changes(now_ns=NOW_NS) == [(THEM, closed)]
+    assert paths.closed(THEM) == closed
+    answer(paths, transport, ANSWERS_TO_OPEN - 1)
+    lapse(paths, transport, 1)
+    answer(paths, transport, ANSWERS_TO_OPEN - 1)
+    assert paths.take_changes(now_ns=NOW_NS) == []
+    answer(paths, transport, 1)
+    assert paths.take_changes(now_ns=NOW_NS) == [(THEM, frozenset())]
+    assert paths.closed(THEM) == frozenset()
 
 
 @given(st.lists(st.tuples(st.sampled_from(Transport), st.booleans())))
 def test_what_is_told_never_repeats_itself(trials: list[tuple[Transport, bool]]) -> None:
-    ways = Reachability()
-    told: frozenset[Way] = frozenset()
+    paths = Reachability()
+    told: frozenset[MeshPath] = frozenset()
     for transport, answered in trials:
-        ways.tried(THEM, transport, answered=answered, now_ns=NOW_NS)
-        for name, closed in ways.take_changes(now_ns=NOW_NS):
+        paths.tried(THEM, transport, answered=answered, now_ns=NOW_NS)
+        for name, closed in paths.take_changes(now_ns=NOW_NS):
             assert name == THEM
             assert closed != told
             told = closed
-        assert ways.closed(THEM) == told
-        assert (Way.STREAM in told) is not ways.is_open(THEM, Transport.STREAM)
+        assert paths.closed(THEM) == told
+        assert (MeshPath.STREAM in told) is not paths.is_open(THEM, Transport.STREAM)
 
 
 @pytest.mark.parametrize(
     ("heard", "heard_us", "closed"),
     [
         (False, False, DATAGRAMS),
-        (True, False, frozenset({Way.DATAGRAMS_OUT})),
-        (False, True, frozenset({Way.DATAGRAMS_IN})),
+        (True, False, frozenset({MeshPath.DATAGRAMS_OUT})),
+        (False, True, frozenset({MeshPath.DATAGRAMS_IN})),
     ],
 )
-def test_direction_follows_from_what_was_heard(heard: bool, heard_us: bool, closed: frozenset[Way]) -> None:
-    ways = Reachability()
-    lapse(ways, Transport.DATAGRAM, LAPSES_TO_CLOSE[Transport.DATAGRAM])
+def test_direction_follows_from_what_was_heard(
+    heard: bool, heard_us: bool, closed: frozenset[MeshPath]
+) -> None:
+    paths = Reachability()
+    lapse(paths, Transport.DATAGRAM, LAPSES_TO_CLOSE[Transport.DATAGRAM])
     if heard:
-        ways.heard(THEM, now_ns=NOW_NS - RECENT_NS)
+        paths.heard(THEM, now_ns=NOW_NS - RECENT_NS)
     if heard_us:
-        ways.heard_us(THEM, at_ns=NOW_NS - RECENT_NS)
-    assert ways.take_changes(now_ns=NOW_NS) == [(THEM, closed)]
-    assert (ways.silent_ns(THEM, now_ns=NOW_NS) == RECENT_NS) is heard
+        paths.heard_us(THEM, at_ns=NOW_NS - RECENT_NS)
+    assert paths.take_changes(now_ns=NOW_NS) == [(THEM, closed)]
+    assert (paths.silent_ns(THEM, now_ns=NOW_NS) == RECENT_NS) is heard
     # Old signs are none.
-    lapse(ways, Transport.DATAGRAM, 1)
-    assert ways.take_changes(now_ns=NOW_NS + 1) == ([] if closed == DATAGRAMS else [(THEM, DATAGRAMS)])
+    lapse(paths, Transport.DATAGRAM, 1)
+    assert paths.take_changes(now_ns=NOW_NS + 1) == ([] if closed == DATAGRAMS else [(THEM, DATAGRAMS)])
 
 
 def test_ways_in_trouble_are_checked_in_turn() -> None:
-    ways = Reachability()
+    paths = Reachability()
     for name in OTHERS[:3]:
-        lapse(ways, Transport.STREAM, 1, name)
-    assert ways.take_checks(Transport.STREAM, 2) == [OTHERS[0], OTHERS[1]]
-    assert ways.take_checks(Transport.STREAM, 2) == [OTHERS[2], OTHERS[0]]
-    assert ways.take_checks(Transport.DATAGRAM, 2) == []
-    ways.forget(OTHERS[0])
-    assert ways.take_checks(Transport.STREAM, 9) == [OTHERS[1], OTHERS[2]]
+        lapse(paths, Transport.STREAM, 1, name)
+    assert paths.take_checks(Transport.STREAM, 2) == [OTHERS[0], OTHERS[1]]
+    assert paths.take_checks(Transport.STREAM, 2) == [OTHERS[2], OTHERS[0]]
+    assert paths.take_checks(Transport.DATAGRAM, 2) == []
+    paths.forget(OTHERS[0])
+    assert paths.take_checks(Transport.STREAM, 9) == [OTHERS[1], OTHERS[2]]
 
 
 def test_signs_from_before_the_lapses_are_none() -> None:
-    ways = Reachability()
-    ways.heard(THEM, now_ns=NOW_NS - RECENT_NS - 1)
-    ways.heard_us(THEM, at_ns=NOW_NS - RECENT_NS - 1)
-    lapse(ways, Transport.DATAGRAM, LAPSES_TO_CLOSE[Transport.DATAGRAM])
-    assert ways.take_changes(now_ns=NOW_NS - RECENT_NS) == [(THEM, DATAGRAMS)]
+    paths = Reachability()
+    paths.heard(THEM, now_ns=NOW_NS - RECENT_NS - 1)
+    paths.heard_us(THEM, at_ns=NOW_NS - RECENT_NS - 1)
+    lapse(paths, Transport.DATAGRAM, LAPSES_TO_CLOSE[Transport.DATAGRAM])
+    assert paths.take_changes(now_ns=NOW_NS - RECENT_NS) == [(THEM, DATAGRAMS)]
 
 
 def test_own_stall_is_no_evidence() -> None:
-    ways = Reachability()
-    lapse(ways, Transport.STREAM, LAPSES_TO_CLOSE[Transport.STREAM] - 1)
-    ways.forgive()
-    lapse(ways, Transport.STREAM, LAPSES_TO_CLOSE[Transport.STREAM] - 1)
-    assert ways.take_changes(now_ns=NOW_NS) == []
+    paths = Reachability()
+    lapse(paths, Transport.STREAM, LAPSES_TO_CLOSE[Transport.STREAM] - 1)
+    paths.forgive()
+    lapse(paths, Transport.STREAM, LAPSES_TO_CLOSE[Transport.STREAM] - 1)
+    assert paths.take_changes(now_ns=NOW_NS) == []
 
 
 # In a mesh.
@@ -148,7 +150,7 @@ def settled(count: int, *, watched: int, loss: float = 0.0) -> Network:
     return network
 
 
-def half_dead(network: Network, observer: GatewayName, name: GatewayName) -> frozenset[Way]:
+def half_dead(network: Network, observer: GatewayName, name: GatewayName) -> frozenset[MeshPath]:
     view = network.swim(observer).member(name)
     assert view is not None
     assert view.state is MemberState.ALIVE
@@ -208,11 +210,11 @@ def test_member_that_datagrams_reach_and_streams_do_not_is_found_by_those_that_s
     network.swim(network.names[2]).check_streams([filtered])
     network.run(20 * SECOND_NS)
     for observer in (network.names[0], network.names[2]):
-        assert half_dead(network, observer, filtered) == {Way.STREAM}
+        assert half_dead(network, observer, filtered) == {MeshPath.STREAM}
     assert network.count(MemberSuspected) == 0
     network.run(60 * SECOND_NS)
     # The others try it by chance.
-    assert half_dead(network, network.names[3], filtered) == {Way.STREAM}
+    assert half_dead(network, network.names[3], filtered) == {MeshPath.STREAM}
     network.heal()
     network.run(20 * SECOND_NS)
     assert all(
@@ -225,8 +227,8 @@ def test_closed_direction_is_known_at_both_ends() -> None:
     mute, other = network.names[:2]
     network.blocked_datagrams = lambda sender, receiver: (sender, receiver) == (mute, other)
     network.run(20 * SECOND_NS)
-    assert half_dead(network, mute, other) == {Way.DATAGRAMS_OUT}
-    assert half_dead(network, other, mute) == {Way.DATAGRAMS_IN}
+    assert half_dead(network, mute, other) == {MeshPath.DATAGRAMS_OUT}
+    assert half_dead(network, other, mute) == {MeshPath.DATAGRAMS_IN}
     assert network.count(MemberSuspected) == 0
 
 

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from gossipsa.core.swim.reconnect import ReconnectTimer, SeedCalls
+from gossipsa.core.swim.reconnect import ReconnectTimer, SeedRequests
 from gossipsa.core.swim.settings import LAN, SECOND_NS
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import GatewayName
@@ -22,7 +22,7 @@ def everybody(name: GatewayName) -> bool:
 
 
 def test_seed_is_called_again_at_growing_intervals_until_it_answers() -> None:
-    calls = SeedCalls(LAN)
+    calls = SeedRequests(LAN)
     calls.add([OTHERS[0]], now_ns=0)
     called_ns = []
     for _ in range(7):
@@ -39,7 +39,7 @@ def test_seed_is_called_again_at_growing_intervals_until_it_answers() -> None:
 
 
 def test_answer_counts_when_all_its_parts_are_there() -> None:
-    calls = SeedCalls(LAN)
+    calls = SeedRequests(LAN)
     calls.add([OTHERS[0]], now_ns=0)
     calls.answered(OTHERS[0], part=0, parts=2)
     calls.answered(OTHERS[0], part=0, parts=2)
@@ -50,7 +50,7 @@ def test_answer_counts_when_all_its_parts_are_there() -> None:
 
 
 def test_seeds_known_from_the_first_answer_are_not_called() -> None:
-    calls = SeedCalls(LAN)
+    calls = SeedRequests(LAN)
     calls.add(OTHERS[:3], now_ns=0)
     calls.due(known=nobody, now_ns=0)
     calls.answered(OTHERS[0], part=0, parts=1)
@@ -59,7 +59,7 @@ def test_seeds_known_from_the_first_answer_are_not_called() -> None:
 
 
 def test_few_seeds_are_called_at_first_and_ever_more_while_nobody_answers() -> None:
-    calls = SeedCalls(replace(LAN, join_parallel=1))
+    calls = SeedRequests(replace(LAN, join_parallel=1))
     calls.add(OTHERS, now_ns=0)
     assert calls.due(known=nobody, now_ns=0) == [OTHERS[0]]
     assert calls.due(known=nobody, now_ns=0) == []
@@ -68,7 +68,7 @@ def test_few_seeds_are_called_at_first_and_ever_more_while_nobody_answers() -> N
 
 
 def test_too_many_seeds_are_refused_and_none_is_added() -> None:
-    calls = SeedCalls(replace(LAN, seeds_max=2))
+    calls = SeedRequests(replace(LAN, seeds_max=2))
     with pytest.raises(ConfigurationError):
         calls.add(OTHERS[:3], now_ns=0)
     assert calls.next_deadline_ns() is None
@@ -76,7 +76,7 @@ def test_too_many_seeds_are_refused_and_none_is_added() -> None:
 
 def test_seeds_called_in_vain_make_room_for_new_ones() -> None:
     """As seeds come in one after the other none is refused, and the table stays bounded."""
-    calls = SeedCalls(replace(LAN, seeds_max=2))
+    calls = SeedRequests(replace(LAN, seeds_max=2))
     calls.add(OTHERS[:1], now_ns=0)
     calls.due(known=nobody, now_ns=0)
     for name in OTHERS[1:4]:

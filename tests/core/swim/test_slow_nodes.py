@@ -26,10 +26,10 @@ def starved(
     def stall(name: GatewayName) -> None:
         network.pause(name)
         network.at(
-            network.now_ns + int(pause_ms * random.uniform(0.2, 1) * MILLISECOND_NS), partial(go_on, name)
+            network.now_ns + int(pause_ms * random.uniform(0.2, 1) * MILLISECOND_NS), partial(resume, name)
         )
 
-    def go_on(name: GatewayName) -> None:
+    def resume(name: GatewayName) -> None:
         network.resume(name)
         again_ns = network.now_ns + int(gap_ms * random.uniform(0.2, 1.8) * MILLISECOND_NS)
         network.at(again_ns, partial(stall, name))

@@ -88,7 +88,7 @@ def test_who_waits_patiently_is_not_hurried_by_confirmations() -> None:
 
 def test_verdict_of_others_leaves_the_suspect_its_time() -> None:
     made = suspicion(confirmations=1)
-    made.hear_verdict(now_ns=0)
+    made.hear_declaration(now_ns=0)
     assert timeout_ns(made, others=31) == MINIMUM_NS
 
 
@@ -99,8 +99,8 @@ def test_old_suspicion_that_is_shared_only_now_leaves_the_suspect_its_time_from_
     assert made.confirm(word_of(OTHERS[1]), now_ns=late_ns)
     assert made.deadline_ns(others=31) == late_ns + MINIMUM_NS
     told = suspicion(confirmations=1)
-    told.hear_verdict(now_ns=late_ns)
-    told.hear_verdict(now_ns=late_ns + 1)
+    told.hear_declaration(now_ns=late_ns)
+    told.hear_declaration(now_ns=late_ns + 1)
     assert told.deadline_ns(others=31) == late_ns + MINIMUM_NS
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from gossipsa.core.swim.suspicion import OUTDATED_MAX, VerdictQueue
+from gossipsa.core.swim.suspicion import OUTDATED_MAX, DeclarationQueue
 from gossipsa.identifiers import GatewayName
 
 NAMES = st.sampled_from([GatewayName(f"gw{index}") for index in range(6)])
@@ -16,7 +16,7 @@ class VerdictQueueMachine(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self.queue = VerdictQueue()
+        self.queue = DeclarationQueue()
         self.looks: dict[GatewayName, int] = {}
         self.now_ns = 0
 
@@ -49,7 +49,7 @@ TestVerdictQueue = VerdictQueueMachine.TestCase
 
 
 def test_outdated_times_take_no_room() -> None:
-    queue = VerdictQueue()
+    queue = DeclarationQueue()
     for at_ns in range(10_000):
         queue.look(GatewayName("gw0"), at_ns=at_ns)
         assert len(queue._heap) <= 2 * len(queue) + OUTDATED_MAX

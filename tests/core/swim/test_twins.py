@@ -20,7 +20,7 @@ class TwinNetwork(Network):
 
     def start_twin(self, name: GatewayName, number: int) -> Swim:
         """Boot a second host under a name; its boots have other numbers than those of the first."""
-        twin = Host(name=name, boots=number - 1)
+        twin = Host(name=name, starts=number - 1)
         first, self.hosts[name] = self.hosts[name], twin
         swim = self.start(name)
         self.hosts[name] = first

@@ -67,7 +67,7 @@ def record(state: ClientState) -> ClientRecord:
 
 
 def body() -> TicketBody:
-    found = body_of(record(long_state()), helper=HELPER)
+    found = body_of(record(long_state()), agent_key=HELPER)
     assert found is not None
     return found
 
@@ -134,11 +134,11 @@ def test_record_has_all_but_the_keys_of_child_sas() -> None:
     state = long_state()
     made = record_of(body(), owner=OWNER, remote=ELSEWHERE, entropy=_RANDOM.randbytes)
     assert made.is_sound
-    assert made.is_brought
+    assert made.is_from_ticket
     assert made.version < record(state).version
     assert (made.owner, made.epoch, made.home) == (OWNER.gateway, Epoch(3, OWNER.boot), "paris-2")
     assert made.state.ike_sa == msgspec.structs.replace(state.ike_sa, remote=ELSEWHERE)
-    assert made.obeyed == record(state).obeyed
+    assert made.last_confirmed == record(state).last_confirmed
     for child, known in zip(made.state.children, state.children, strict=True):
         assert child.nonce_i != known.nonce_i
         assert (child.inbound_spi, child.remote_selectors) == (known.inbound_spi, known.remote_selectors)

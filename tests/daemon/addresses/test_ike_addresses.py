@@ -12,7 +12,7 @@ import pytest
 import trio
 
 from gossipsa.backends.addresses.host import METRIC_FIRST
-from gossipsa.backends.memory.ike_daemon import DirectInstall
+from gossipsa.backends.memory.ike_daemon import MemoryIkeDaemon
 from gossipsa.cli.setup.host_state import present_addresses
 from gossipsa.core.model.effects import LeaveAddress
 from gossipsa.core.model.inputs import AddressesFound, AddressesThere, AddressLeft
@@ -122,7 +122,7 @@ def test_a_renumbered_linked_address_leaves_the_holder_inside(tmp_path):
             async with trio.open_nursery() as nursery:
                 await AddressWatch(
                     configuration,
-                    DirectInstall(None),
+                    MemoryIkeDaemon(None),
                     tell=tell.send,
                     report=lambda *_: None,
                     gained=lambda *_: None,
@@ -158,7 +158,7 @@ def test_an_address_from_the_network_configuration_is_held_inside(tmp_path, has_
             async with trio.open_nursery() as nursery:
                 watch = AddressWatch(
                     configuration,
-                    DirectInstall(None),
+                    MemoryIkeDaemon(None),
                     tell=tell.send,
                     keep=keep,
                     report=lambda *_: None,

@@ -10,7 +10,7 @@ from gossipsa.core.inspection.client_search import names_of
 from gossipsa.daemon.admin.session_search import search_texts, sessions_among
 from gossipsa.ipsec.security_association import Identity
 from gossipsa.plain_text import plain
-from tests.core.inspection.test_client_search import DN, client, is_found
+from tests.core.inspection.test_client_search import DN, client, is_adopted
 
 
 def sessions(typed, identity):
@@ -23,7 +23,7 @@ def sessions(typed, identity):
         role="owner",
         ike_spis=f"{ike_sa.spis.initiator.hex()}_i {ike_sa.spis.responder.hex()}_r",
     )
-    found = [status for text in search_texts(typed) if is_found(text, made, ike_sa)]
+    found = [status for text in search_texts(typed) if is_adopted(text, made, ike_sa)]
     inspection = SimpleNamespace(owned_record=lambda _: None)
     return sessions_among(found, typed, inspection, is_complete=True).sessions
 

@@ -9,8 +9,8 @@ from trio.testing import wait_all_tasks_blocked
 from gossipsa.backends.kernel.backend import IkeDatagram
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.inputs import IkeReceived, PinholeKeepaliveReceived, ProbesHindered
-from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, encode_knock
-from gossipsa.daemon.clients.ike_messages import KNOCKS_A_SECOND_MAX, IkeMessages, is_of_interest
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, encode_keepalive
+from gossipsa.daemon.clients.ike_messages import KEEPALIVES_A_SECOND_MAX, IkeMessages, is_of_interest
 from gossipsa.daemon.clock import NS_PER_S
 from gossipsa.daemon.gathered_inputs import GatheredInputs
 from gossipsa.daemon.metrics.counts import Count, Counts
@@ -94,7 +94,7 @@ async def test_message_that_the_kernel_refuses_is_counted_and_all_others_go_out(
 async def test_knocks_reach_the_core_up_to_a_limit(nursery: trio.Nursery) -> None:
     now_ns = 5 * NS_PER_S
     kernel = RecordingKernel()
-    inputs, arrivals = input_channel(2 * KNOCKS_A_SECOND_MAX)
+    inputs, arrivals = input_channel(2 * KEEPALIVES_A_SECOND_MAX)
     messages = IkeMessages(
         kernel,
         counts=Counts(),
@@ -104,11 +104,11 @@ async def test_knocks_reach_the_core_up_to_a_limit(nursery: trio.Nursery) -> Non
         refused=lambda *_: None,
     )
     nursery.start_soon(messages.receive, inputs)
-    knock = PinholeKeepalive(IkeSpis(b"i" * 8, b"r" * 8), 7)
-    datagram = IkeDatagram(CLIENT, GATEWAY, encode_knock(knock))
+    keepalive = PinholeKeepalive(IkeSpis(b"i" * 8, b"r" * 8), 7)
+    datagram = IkeDatagram(CLIENT, GATEWAY, encode_keepalive(keepalive))
 
     async def passed() -> int:
-        for _ in range(KNOCKS_A_SECOND_MAX + 50):
+        for _ in range(KEEPALIVES_A_SECOND_MAX + 50):
             await kernel.incoming_ike.send(datagram)
         await kernel.incoming_ike.send(_message(ExchangeType.INFORMATIONAL, is_response=True))
         count = 0
@@ -117,12 +117,14 @@ async def test_knocks_reach_the_core_up_to_a_limit(nursery: trio.Nursery) -> Non
             for event in arrival.inputs if isinstance(arrival, GatheredInputs) else (arrival,):
                 if isinstance(event, IkeReceived):
                     return count
-                assert event == PinholeKeepaliveReceived(source=CLIENT, destination=GATEWAY, knock=knock)
+                assert event == PinholeKeepaliveReceived(
+                    source=CLIENT, destination=GATEWAY, keepalive=keepalive
+                )
                 count += 1
 
-    assert await passed() == KNOCKS_A_SECOND_MAX
+    assert await passed() == KEEPALIVES_A_SECOND_MAX
     now_ns += NS_PER_S
-    assert await passed() == KNOCKS_A_SECOND_MAX
+    assert await passed() == KEEPALIVES_A_SECOND_MAX
     nursery.cancel_scope.cancel()
 
 

@@ -17,7 +17,7 @@ def load(tmp_path):
     def read(text):
         (tmp_path / "gossipsa.toml").write_text(f'[gateway]\nlisten = "192.0.2.10"\n[addresses]\n{text}')
         configuration = load_configuration(tmp_path / "gossipsa.toml")
-        return configuration.gateway.addresses, configuration.address_means
+        return configuration.gateway.addresses, configuration.address_backend
 
     return read
 

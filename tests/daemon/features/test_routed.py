@@ -144,7 +144,7 @@ def test_pool_route_follows_the_address_and_spares_other_routes():
 
     method = SimpleNamespace(interface="held", announce_pools=True)
     configuration = SimpleNamespace(
-        address_means=method, xfrm=SimpleNamespace(routing_table=7, routing_protocol=99)
+        address_backend=method, xfrm=SimpleNamespace(routing_table=7, routing_protocol=99)
     )
     check = SimpleNamespace(name="route 0.0.0.0/0", state="ok")
     inspection = SimpleNamespace(tracked=lambda: [check])

@@ -10,7 +10,7 @@ from ipaddress import ip_address
 import msgspec
 import trio
 
-from gossipsa.backends.memory.ike_daemon import DirectInstall
+from gossipsa.backends.memory.ike_daemon import MemoryIkeDaemon
 from gossipsa.cli.commands import main
 from gossipsa.core.inspection.inspection import Inspection
 from gossipsa.core.model.ikev1 import Ikev1Peer
@@ -159,7 +159,7 @@ async def test_peer_reports_a_stopped_ike_daemon_and_its_return(tmp_path, nurser
         install(each)
     (standby,) = await started(files[:1], nursery)
     send, events = trio.open_memory_channel(4)
-    monkeypatch.setattr(DirectInstall, "events", lambda _: events)
+    monkeypatch.setattr(MemoryIkeDaemon, "events", lambda _: events)
     await send.send(IkeDaemonStarted(resumed=False))
     await started(files[1:], nursery)
     await until(partial(says, standby, "Healthy: 2 of 2"))
@@ -189,7 +189,7 @@ async def test_ikev1_peer_is_counted_as_unprotected(tmp_path, monkeypatch):
         virtual_addresses=(),
         inbound_spis=(1,),
     )
-    monkeypatch.setattr(DirectInstall, "ikev1_peers", lambda _: (peer,), raising=False)
+    monkeypatch.setattr(MemoryIkeDaemon, "ikev1_peers", lambda _: (peer,), raising=False)
     async with running_mesh(tmp_path) as running:
         owner = running.hosts[0]
         await until(partial(says, owner, f"1 of {CLIENTS + 1} local clients unprotected"))

@@ -36,7 +36,7 @@ def sees(*names: str) -> Callable[[GatewayStatus], bool]:
     return lambda status: {member.name for member in status.members if member.state == "alive"} >= {*names}
 
 
-def was_told(status: GatewayStatus) -> bool:
+def was_sent(status: GatewayStatus) -> bool:
     return not {"name-clash", "name-lost"}.isdisjoint(status.counts)
 
 
@@ -64,7 +64,7 @@ async def test_of_two_daemons_with_one_identity_both_are_told_and_one_keeps_the_
             await until(gateway, sees(copied.name))
         async with run_gateways([copy]) as (newer,):
             # Both are young: it may be either who yields.
-            told = [await until(twin, was_told) for twin in (older, newer)]
+            told = [await until(twin, was_sent) for twin in (older, newer)]
             assert {status.name for status in told} == {copied.name}
             keeper = newer if await first_to_yield(older, newer) is older else older
             await until(keeper, sees(first.files.name, second.files.name))

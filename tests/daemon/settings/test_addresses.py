@@ -34,8 +34,8 @@ def test_addresses_and_their_means_are_read(load):
     addresses = configuration.gateway.addresses
     assert addresses.own == (ip_address("198.51.100.1"), ip_address("2001:db8::1"))
     assert addresses.takes == (ip_network("198.51.100.0/28"),)
-    assert configuration.address_means.command == ("/sbin/move", "two words")
-    assert configuration.address_means.command_timeout_s == 0.5
+    assert configuration.address_backend.command == ("/sbin/move", "two words")
+    assert configuration.address_backend.command_timeout_s == 0.5
 
 
 def test_the_example_for_a_lan_has_each_gateway_take_the_address_of_the_other():

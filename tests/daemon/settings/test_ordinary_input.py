@@ -44,7 +44,7 @@ def test_prefix_lengths_and_default_ports(file):
     loaded = load_configuration(file)
     assert (str(loaded.listen), str(loaded.metrics_listen)) == ("192.0.2.10:7946", "[::1]:7947")
     assert loaded.gateway.addresses.own == (ip_address("192.0.2.100"), ip_address("2001:db8::100"))
-    assert loaded.address_means.linked == {ip_address("192.0.2.100"): (ip_address("10.0.0.100"),)}
+    assert loaded.address_backend.linked == {ip_address("192.0.2.100"): (ip_address("10.0.0.100"),)}
 
 
 @pytest.mark.parametrize(

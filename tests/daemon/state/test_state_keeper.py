@@ -15,19 +15,19 @@ from gossipsa.core.model.effects import (
 )
 from gossipsa.core.model.inputs import DrainRequested
 from gossipsa.daemon.state.state_files import (
-    CALLED_FILE,
     DRAINED_FILE,
     MEMBERS_FILE,
     PINNED_FILE,
+    REDIRECTED_OWNERS_FILE,
     SITES_FILE,
     TRUST_FILE,
     RememberSites,
     is_drained,
     newest_trust_list,
-    read_called_owners,
     read_gateways,
     read_members,
     read_pins,
+    read_redirected_owners,
     read_sites,
 )
 from gossipsa.daemon.state.state_keeper import StateKeeper
@@ -63,8 +63,8 @@ async def test_what_is_kept_is_read_after_a_restart(tmp_path: Path, nursery: tri
     assert newest_trust_list(TRUST, directory) == NEWER
     assert read_members(directory) == MEMBERS
     keeper.keep(RememberCalledOwners(owners=OWNERS))
-    await until_there(directory / CALLED_FILE)
-    assert read_called_owners(directory) == OWNERS
+    await until_there(directory / REDIRECTED_OWNERS_FILE)
+    assert read_redirected_owners(directory) == OWNERS
     pins = (ip_address("198.51.100.1"), ip_address("2001:db8::1"))
     keeper.keep(RememberPins(addresses=pins))
     await until_there(directory / PINNED_FILE)
@@ -129,10 +129,10 @@ def test_directory_that_cannot_be_made_is_a_mistake_of_the_configuration(tmp_pat
 def test_state_that_cannot_be_used_is_done_without(tmp_path: Path) -> None:
     (tmp_path / TRUST_FILE).write_text("rubbish")
     (tmp_path / MEMBERS_FILE).write_text("rubbish")
-    (tmp_path / CALLED_FILE).write_text("rubbish")
+    (tmp_path / REDIRECTED_OWNERS_FILE).write_text("rubbish")
     assert newest_trust_list(TRUST, tmp_path) == TRUST
     assert read_members(tmp_path) == ()
-    assert read_called_owners(tmp_path) == ()
+    assert read_redirected_owners(tmp_path) == ()
     assert newest_trust_list(TRUST, tmp_path / "nowhere") == TRUST
     assert read_members(tmp_path / "nowhere") == ()
 

@@ -41,7 +41,7 @@ async def test_frame_to_nobody_is_tried_once() -> None:
     async with sending(counts) as frames:
         frames.send(unused_endpoint(), b"x")
         with trio.fail_after(5):
-            while frames.under_way():  # noqa: ASYNC110 - a failure that nobody is told of
+            while frames.in_flight():  # noqa: ASYNC110 - a failure that nobody is told of
                 await trio.sleep(0.01)
     assert counts[Count.STREAM_CONNECTS_FAILED] == 1
 
@@ -51,7 +51,7 @@ async def test_flood_of_frames_takes_few_connections() -> None:
     async with listening() as there, sending(counts) as frames:
         for _ in range(2 * AT_ONCE_MAX):
             frames.send(there.endpoint, b"x")
-        assert frames.under_way() == AT_ONCE_MAX
+        assert frames.in_flight() == AT_ONCE_MAX
     assert counts[Count.FRAMES_DROPPED] == AT_ONCE_MAX
 
 

@@ -63,11 +63,11 @@ def main(image: str, result: str) -> None:
         return routes | dict(re.findall(r"BGP\.(next_hop|med): (\S+)", shown))
 
     async def move(counter: int | None) -> None:
-        means = RouteBackend(HostAddresses(), interface="", protocol=118, table=254)
+        backend = RouteBackend(HostAddresses(), interface="", protocol=118, table=254)
         if counter is None:
-            await means.leave(_ADDRESS)
+            await backend.leave(_ADDRESS)
         else:
-            await means.take(_ADDRESS, Epoch(counter, BootId(bytes(BOOT_ID_BYTES))))
+            await backend.take(_ADDRESS, Epoch(counter, BootId(bytes(BOOT_ID_BYTES))))
 
     def has_route(wanted: bool) -> bool:
         return bool(seen()["routes"]) == wanted

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from gossipsa.backends.strongswan.ha.ha_attributes import wire_formats_of_release
+from gossipsa.backends.strongswan.ha.ha_attributes import wire_formats_of_version
 from gossipsa.backends.strongswan.ha.ha_codec import encode_in_each
 from gossipsa.backends.strongswan.ha.ha_sender import BURST_DATAGRAMS
 from gossipsa.backends.strongswan.ha.receive_queue import ReceiveQueue
@@ -24,7 +24,7 @@ def import_loop_s(pair: Pair, clients: int) -> float:
     """Time a loop that sends charon encoded imports as fast as it reads, and activates each segment once."""
     charon, messages = pair.gateways["b"], []
     with charon.vici() as vici:
-        formats = wire_formats_of_release(vici.request("version")["version"])
+        formats = wire_formats_of_version(vici.request("version")["version"])
     link = socket_in("b", ha_socket)
     link.settimeout(30)
     # charon's request for a resync at its start shows its format.

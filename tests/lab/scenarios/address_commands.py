@@ -37,23 +37,23 @@ def address_by_command(results: Path) -> dict[str, Any]:
         fault_ns = lab.power_cut("a")
         receiving = _receiving(lab, watched, since_ns=fault_ns)
         topology.remove_address(topology.GATEWAY["a"], _ADDRESS)
-        (taker,) = lab.address_holders("a")
+        (standby,) = lab.address_holders("a")
         assigned_to = cloud.leads_to(_ADDRESS)
-        (third,) = set(topology.GATEWAY) - {"a", taker}
+        (third,) = set(topology.GATEWAY) - {"a", standby}
         lab.wait_replicated(copies=1, without=("a",))
 
-        _addresses(lab, taker, "pin", _ADDRESS)
+        _addresses(lab, standby, "pin", _ADDRESS)
         listed = json.loads(_addresses(lab, third, "--json"))
         # A client whose rekey gossipsa misses is unprotected until the next one, and would stop the move.
-        wait_until(lambda: _rekeyed(lab, taker, fault_ns) >= 2, timeout_s=_TIMEOUT_S, what="the rekeys")
+        wait_until(lambda: _rekeyed(lab, standby, fault_ns) >= 2, timeout_s=_TIMEOUT_S, what="the rekeys")
         time.sleep(_SETTLE_S)
-        lab.nodes[taker].replace()
+        lab.nodes[standby].replace()
         lab.wait_replicated(copies=1, without=("a",))
-        after_restart = json.loads(_addresses(lab, taker, "--json"))
-        rehearsed = _addresses(lab, taker, "rehearse", _ADDRESS)
+        after_restart = json.loads(_addresses(lab, standby, "--json"))
+        rehearsed = _addresses(lab, standby, "rehearse", _ADDRESS)
         holders_after_rehearsal = lab.address_holders("a")
         moved_ns = time.time_ns()
-        moved = _addresses(lab, taker, "move", _ADDRESS)
+        moved = _addresses(lab, standby, "move", _ADDRESS)
         receiving_again = _receiving(lab, watched, since_ns=moved_ns)
         end_ns = time.time_ns()
 
@@ -67,7 +67,7 @@ def address_by_command(results: Path) -> dict[str, Any]:
             "figures": figures,
             "receiving": receiving,
             "receiving_again": receiving_again,
-            "taker": taker,
+            "taker": standby,
             "third": third,
             "assigned_to": [assigned_to, cloud.leads_to(_ADDRESS)],
             "refusals_left": len(cloud.api.refusals),

@@ -39,8 +39,8 @@ def address_partition(results: Path) -> dict[str, Any]:
             timeout_s=_TIMEOUT_S,
             what="all clients to move",
         )
-        (taker,) = set(lab.takers_of("a", parted_ns))
-        lab.timeline.note(taker, "serves the clients of a")
+        (standby,) = set(lab.takers_of("a", parted_ns))
+        lab.timeline.note(standby, "serves the clients of a")
         time.sleep(_ANNOUNCED_S)
         back_ns = time.time_ns()
         topology.keep_neighbour(address, topology.GATEWAY["a"])
@@ -48,19 +48,19 @@ def address_partition(results: Path) -> dict[str, Any]:
         lab.timeline.note("a", "gets their packets again, until the router hears of another one")
         time.sleep(_BACK_S)
         topology.join(topology.GATEWAY["a"])
-        lab.wait_until_held("a", by=taker, timeout_s=_TIMEOUT_S)
+        lab.wait_until_held("a", by=standby, timeout_s=_TIMEOUT_S)
         served_after_going_back = sorted(lab.wait_until_receiving(watched.names, timeout_s=_SETTLE_S))
         time.sleep(_BACK_S)
         moved_ns = time.time_ns()
 
         # Caches may keep an address for long, whoever announces it.
-        topology.keep_neighbour(address, topology.GATEWAY[taker])
-        topology.part(topology.GATEWAY[taker])
-        lab.timeline.note(taker, "out of the others' sight; the router goes on sending there")
+        topology.keep_neighbour(address, topology.GATEWAY[standby])
+        topology.part(topology.GATEWAY[standby])
+        lab.timeline.note(standby, "out of the others' sight; the router goes on sending there")
         lab.wait_until_held_by_two("a", timeout_s=_TIMEOUT_S)
         time.sleep(_CALLED_S)
-        topology.join(topology.GATEWAY[taker])
-        lab.wait_until_held("a", by=taker, timeout_s=_TIMEOUT_S)
+        topology.join(topology.GATEWAY[standby])
+        lab.wait_until_held("a", by=standby, timeout_s=_TIMEOUT_S)
         time.sleep(_SETTLE_S)
         stayed_ns = time.time_ns()
 
@@ -77,7 +77,7 @@ def address_partition(results: Path) -> dict[str, Any]:
         print(figures)
         return {
             "figures": figures,
-            "taker": taker,
+            "taker": standby,
             "silences_s": silences[0],
             "silences_after_going_back_s": silences[1],
             "served_after_going_back": served_after_going_back,

@@ -55,19 +55,21 @@ def address_there_and_back(results: Path) -> dict[str, Any]:
         watched = WatchedClients(lab)
         fault_ns = lab.power_cut("a")
         receiving = lab.wait_until_receiving(watched.names, timeout_s=_MOVE_TIMEOUT_S)
-        (taker,) = lab.address_holders("a")
+        (standby,) = lab.address_holders("a")
         lab.power_on("a")
         # It sees the other gateways a moment before it hears which addresses they hold.
         with contextlib.suppress(TimeoutError):
-            lab.wait_until_held("a", by=taker, timeout_s=_HEARING_S)
+            lab.wait_until_held("a", by=standby, timeout_s=_HEARING_S)
         holders_when_back = lab.address_holders("a")
         rekeyed_by_taker = lab.wait_rekeyed(watched.before, timeout_s=_REKEY_TIMEOUT_S)
         lab.wait_replicated(copies=_COPIES)
         time.sleep(_SETTLE_S)
         moved_ns = time.time_ns()
         address = topology.GATEWAY["a"].service(kind.outside)
-        move = lab.nodes[taker].command("addresses", "move", address, "--to", "a", timeout_s=_MOVE_TIMEOUT_S)
-        lab.timeline.note(taker, f"gossipsa addresses move: {move.stdout} {move.stderr}")
+        move = lab.nodes[standby].command(
+            "addresses", "move", address, "--to", "a", timeout_s=_MOVE_TIMEOUT_S
+        )
+        lab.timeline.note(standby, f"gossipsa addresses move: {move.stdout} {move.stderr}")
         receiving_again = lab.wait_until_receiving(watched.names, timeout_s=_MOVE_TIMEOUT_S)
         time.sleep(_SETTLE_S)
         settled_ns = time.time_ns()
@@ -86,7 +88,7 @@ def address_there_and_back(results: Path) -> dict[str, Any]:
             "figures": figures,
             "receiving": sorted(receiving),
             "receiving_again": sorted(receiving_again),
-            "taker": taker,
+            "taker": standby,
             "holders_when_back": holders_when_back,
             "holders": lab.address_holders("a"),
             "silences_s": silences,

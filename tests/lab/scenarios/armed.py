@@ -46,7 +46,7 @@ def armed(results: Path) -> dict[str, Any]:
         lab.start_gateways()
         # The daemons are forks of this process.
         with (
-            patch.multiple(Loop, quiet_s=math.inf, hand_over_wait_s=math.inf),
+            patch.multiple(Loop, quiet_s=math.inf, import_wait_s=math.inf),
             patch.object(XfrmBuffers, "worthwhile_from", 0),
         ):
             lab.start_gossipsa(rekey_delay_ms=_NEVER_MS)

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from gossipsa.backends.strongswan.ha.ha_attributes import Attribute, MessageType, wire_formats_of_release
+from gossipsa.backends.strongswan.ha.ha_attributes import Attribute, MessageType, wire_formats_of_version
 from gossipsa.backends.strongswan.ha.ha_codec import HaMessage, decode, encode, format_of
 from tests.lab import topology
 from tests.lab.laboratory import Laboratory
@@ -168,7 +168,7 @@ def _remove_and_import(link: socket.socket, charon: Charon, *, import_s: float) 
         while True:
             exported.append(link.recv(65535, socket.MSG_DONTWAIT))
     with charon.vici() as vici:
-        wire_format = format_of(exported[0], wire_formats_of_release(vici.request("version")["version"]))
+        wire_format = format_of(exported[0], wire_formats_of_version(vici.request("version")["version"]))
     messages = [it for each in exported if (it := decode(each, wire_format)).type < MessageType.SEGMENT_DROP]
 
     def send(message: HaMessage) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 
 from gossipsa.backends.strongswan.exporting.client_table import ClientTable
 from gossipsa.backends.strongswan.ha import ha_codec
-from gossipsa.backends.strongswan.ha.ha_attributes import wire_formats_of_release
+from gossipsa.backends.strongswan.ha.ha_attributes import wire_formats_of_version
 from gossipsa.ikev2.message import Message, seal_message
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ikev2.sa_keys import ike_keys_of
@@ -139,7 +139,7 @@ def _raw_udp(namespace: str) -> socket.socket:
 def _overheard(tap: socket.socket, charon: Charon) -> IkeSa:
     """The only client's IKE_SA with its keys, from the HA messages that `tap` has received."""
     with charon.vici() as vici:
-        formats = wire_formats_of_release(vici.request("version")["version"])
+        formats = wire_formats_of_version(vici.request("version")["version"])
     table = ClientTable()
     with suppress(BlockingIOError):
         while packet := tap.recv(65535, socket.MSG_DONTWAIT):

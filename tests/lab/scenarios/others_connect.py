@@ -64,9 +64,9 @@ def _spread_newcomers(lab: Laboratory) -> None:
             topology.CLIENT.name, ["ip", "address", "add", f"{address}/24", "dev", topology.CLIENT.wan]
         )
         head = f"    {newcomer.name} {{\n        remote_addrs = "
-        taker = topology.GATEWAY["bc"[number % 2]].address
+        standby = topology.GATEWAY["bc"[number % 2]].address
         assert head in text
         text = text.replace(
-            f"{head}{topology.GATEWAY['a'].address}", f"{head}{taker}\n        local_addrs = {address}"
+            f"{head}{topology.GATEWAY['a'].address}", f"{head}{standby}\n        local_addrs = {address}"
         )
     configuration.write_text(text)

@@ -37,7 +37,7 @@ from gossipsa.backends.kernel.xfrm.routing.ike_routes import IkeRoutes
 from gossipsa.backends.kernel.xfrm.routing.route_paths import unusable_scopes
 from gossipsa.backends.kernel.xfrm.routing.routes import Routes
 from gossipsa.backends.kernel.xfrm.sad.expiry import ExpiryMonitor
-from gossipsa.backends.kernel.xfrm.sad.limit_renewal import renew_fences
+from gossipsa.backends.kernel.xfrm.sad.limit_renewal import renew_limits
 from gossipsa.backends.kernel.xfrm.sad.new_marks import NewMarks
 from gossipsa.backends.kernel.xfrm.sad.security_associations import SecurityAssociations
 from gossipsa.backends.kernel.xfrm.sad.traffic import TrafficLedger, TrafficMeter
@@ -383,7 +383,7 @@ async def open_xfrm_kernel(
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(monitor.run)
                 nursery.start_soon(ike.run)
-                nursery.start_soon(renew_fences, associations, counters)
+                nursery.start_soon(renew_limits, associations, counters)
                 nursery.start_soon(listing.run)
                 nursery.start_soon(departures.run)
                 kernel = XfrmKernel(

@@ -34,8 +34,8 @@ from gossipsa.backends.strongswan.ha.ha_attributes import (
     Attribute,
     MessageType,
     WireFormat,
-    release_numbers,
-    wire_formats_of_release,
+    version_numbers,
+    wire_formats_of_version,
 )
 from gossipsa.backends.strongswan.ha.ha_codec import (
     HaDecodeError,
@@ -578,19 +578,19 @@ class CharonFollower:
             commands.close()
 
     async def _started(self, commands: ViciCommands, events: ViciConnection) -> None:
-        release = text(await commands.request("version"), "version")
-        wire_formats = wire_formats_of_release(release)
+        version = text(await commands.request("version"), "version")
+        wire_formats = wire_formats_of_version(version)
         if not wire_formats:
             raise CharonUnavailableError(
-                f"strongSwan {release!r} uses an HA protocol version that gossipsa does not support"
+                f"strongSwan {version!r} uses an HA protocol version that gossipsa does not support"
             )
-        if release_numbers(release) < _REKEYS_SINCE:
+        if version_numbers(version) < _REKEYS_SINCE:
             logger.warning(
                 "strongSwan %s cannot rekey CHILD_SAs on request, so clients that fail over to here can "
                 "use only the rest of their sequence number range; upgrade to strongSwan 5.5.2 or later",
-                release,
+                version,
             )
-        if release_numbers(release) >= _PER_CPU_SINCE:
+        if version_numbers(version) >= _PER_CPU_SINCE:
             await events.register(["child-updown"])
         listing = CharonListing(commands, listing_sas_max=self._settings.listing_sas_max)
         life = process_behind(events.socket) or await listing.started_at()
@@ -637,7 +637,7 @@ class CharonFollower:
             plugins=plugins,
             has_named_segments=is_charons,
         )
-        logger.info("connected to charon %s", release)
+        logger.info("connected to charon %s", version)
         self.outbox.put(IkeDaemonStarted(resumed=resumed, obstacle=plugin_obstacle(plugins)))
         self._has_session.set()
 

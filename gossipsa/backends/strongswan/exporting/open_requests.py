@@ -92,7 +92,7 @@ class OpenRequests:
                 del self._open[client]
 
     def listed(self, client: ClientId, sa: ListedIkeSa, *, message_id: int) -> None:
-        """Find the requests from before this instance, and the deletions that an earlier release aborted."""
+        """Find the requests from before this instance, and the deletions that an earlier version aborted."""
         self._numbers[client] = sa.unique_id
         if self.is_followed and (sa.is_asking or sa.is_deleting):
             self._open.setdefault(client, _Request(sa.spis, message_id, trio.current_time() - OVERDUE_S))

@@ -229,14 +229,14 @@ _FORMATS: Final = _with_fix(
 )
 
 
-def release_numbers(release: str) -> tuple[int, ...]:
+def version_numbers(version: str) -> tuple[int, ...]:
     """Parse a strongSwan version into numbers. Returns an empty tuple if it is not numeric.
 
     Args:
-        release: from VICI's `version` command, such as "5.9.8" or "6.0.2dr1".
+        version: from VICI's `version` command, such as "5.9.8" or "6.0.2dr1".
     """
     numbers = []
-    for part in release.split(".")[:3]:
+    for part in version.split(".")[:3]:
         digits = part[: len(part) - len(part.lstrip("0123456789"))]
         if not digits:
             return ()
@@ -244,9 +244,9 @@ def release_numbers(release: str) -> tuple[int, ...]:
     return tuple(numbers)
 
 
-def wire_formats_of_release(release: str) -> tuple[WireFormat, ...]:
+def wire_formats_of_version(version: str) -> tuple[WireFormat, ...]:
     """Return the formats that a strongSwan release may use; empty if the release is unsupported."""
-    numbers = release_numbers(release)
+    numbers = version_numbers(version)
     if numbers < (5, 4):
         return ()
     if numbers <= (6, 0, 0):

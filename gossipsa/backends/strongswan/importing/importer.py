@@ -26,7 +26,7 @@ from gossipsa.backends.strongswan.importing.import_datagrams import ImportDatagr
 from gossipsa.backends.strongswan.importing.import_plan import delete_messages, message_id_message
 from gossipsa.backends.strongswan.importing.listing import CharonListing
 from gossipsa.backends.strongswan.importing.stand_ins import StandIns
-from gossipsa.backends.strongswan.importing.suitability import CharonMeans, check_client
+from gossipsa.backends.strongswan.importing.suitability import CharonCapabilities, check_client
 from gossipsa.backends.strongswan.vici.sa_listing import ESTABLISHED, PASSIVE, ListedIkeSa
 from gossipsa.ipsec.security_association import ClientState, IkeSpis
 
@@ -51,16 +51,25 @@ class _Prepared:
 
 
 def _prepare(
-    number: int, state: ClientState, means: CharonMeans, stand_ins: StandIns | None, *, is_decoy: bool
+    number: int,
+    state: ClientState,
+    capabilities: CharonCapabilities,
+    stand_ins: StandIns | None,
+    *,
+    is_decoy: bool,
 ) -> _Prepared:
     sent = with_decoy_keys(state, os.urandom) if is_decoy else state
-    datagrams = import_datagrams(sent, means.formats, bytes_max=means.message_bytes_max, stand_ins=stand_ins)
+    datagrams = import_datagrams(
+        sent, capabilities.formats, bytes_max=capabilities.message_bytes_max, stand_ins=stand_ins
+    )
     if len(sent.ike_sas) < len(state.ike_sas):
         # charon may still have the client under a former IKE_SA.
-        datagrams = replace(datagrams, deletes=tuple(encode_in_each(delete_messages(state), means.formats)))
+        datagrams = replace(
+            datagrams, deletes=tuple(encode_in_each(delete_messages(state), capabilities.formats))
+        )
     if is_decoy and not (sent.ike_sa.message_id_initiator or sent.ike_sa.message_id_responder):
         # charon adds policies after SAs. Only by reading a further message does it show that they are there.
-        barrier = encode_in_each([message_id_message(sent.ike_sa, 0)], means.formats)
+        barrier = encode_in_each([message_id_message(sent.ike_sa, 0)], capabilities.formats)
         datagrams = replace(datagrams, stages=((*datagrams.stages[0], *barrier),))
     return _Prepared(number=number, state=state, is_decoy=is_decoy, stand_ins=stand_ins, datagrams=datagrams)
 
@@ -75,7 +84,7 @@ class Importer:
         self,
         states: Sequence[ClientState],
         *,
-        means: CharonMeans,
+        capabilities: CharonCapabilities,
         listing: CharonListing,
         decoys: Container[int] = (),
         stand_ins: StandIns | None = None,
@@ -89,15 +98,15 @@ class Importer:
         prepared = []
         for number, state in enumerate(states):
             try:
-                check_client(state, means)
-                prepared.append(_prepare(number, state, means, stand_ins, is_decoy=number in decoys))
+                check_client(state, capabilities)
+                prepared.append(_prepare(number, state, capabilities, stand_ins, is_decoy=number in decoys))
             except CharonRefusedError as error:
                 answers[number] = error
         done = 0
         all_read = True
         try:
             for chunk in _chunks(prepared):
-                all_read &= await self._install_chunk(chunk, means, listing)
+                all_read &= await self._install_chunk(chunk, capabilities, listing)
                 done += len(chunk)
         except CharonUnavailableError as error:
             for client in prepared[done:]:
@@ -106,7 +115,7 @@ class Importer:
         return tuple(answers)
 
     async def _install_chunk(
-        self, chunk: Sequence[_Prepared], means: CharonMeans, listing: CharonListing
+        self, chunk: Sequence[_Prepared], capabilities: CharonCapabilities, listing: CharonListing
     ) -> bool:
         """Send a few clients; return whether charon is known to have read everything."""
         for attempt in range(_TRIES_MAX):
@@ -120,7 +129,7 @@ class Importer:
             )
             # Each attempt counts from zero, so it needs new decoy keys.
             chunk = [
-                _prepare(each.number, each.state, means, each.stand_ins, is_decoy=each.is_decoy)
+                _prepare(each.number, each.state, capabilities, each.stand_ins, is_decoy=each.is_decoy)
                 for each in chunk
             ]
         raise CharonUnavailableError("charon's HA receive buffer is full")

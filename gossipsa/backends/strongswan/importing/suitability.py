@@ -23,7 +23,7 @@ from gossipsa.ipsec.transforms import EncryptionTransform, IntegrityTransform
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CharonMeans:
+class CharonCapabilities:
     """The capabilities of a charon, which decide which clients it can serve."""
 
     connections: Connections
@@ -52,34 +52,34 @@ def plugin_obstacle(plugins: Collection[str]) -> str:
     return ""
 
 
-def check_client(state: ClientState, means: CharonMeans) -> None:
+def check_client(state: ClientState, capabilities: CharonCapabilities) -> None:
     """Check that a charon could serve a client. `state` must have this gateway's address in `local`.
 
     Raises:
         CharonRefusedError: it could not. The text names the `IneligibleReason` and the remedy.
     """
-    if reason := plugin_obstacle(means.plugins):
+    if reason := plugin_obstacle(capabilities.plugins):
         raise CharonRefusedError(reason)
     for sa in state.ike_sas:
-        _check_ike_sa(sa, means)
+        _check_ike_sa(sa, capabilities)
     if state.uncarried:
         _refuse(
             IneligibleReason.OTHER, f"charon's ha plugin cannot import this client: {state.uncarried[0].what}"
         )
     for child in state.children:
-        _check_child(child, state.ike_sa, means.connections)
+        _check_child(child, state.ike_sa, capabilities.connections)
     # A peer with one CHILD_SA for each network keeps those that the standby offers.
-    mismatches = [_mismatch(child, state.ike_sa, means.connections) for child in state.children]
+    mismatches = [_mismatch(child, state.ike_sa, capabilities.connections) for child in state.children]
     if mismatches and all(mismatches):
         _refuse(IneligibleReason.OTHER, mismatches[0])
-    if not _has_key_exchanges(state, means.formats):
+    if not _has_key_exchanges(state, capabilities.formats):
         _refuse(
             IneligibleReason.OLDER_RELEASE,
             "the client uses additional key exchanges (RFC 9370); upgrade the standby to strongSwan 6.0.1 "
             "or later",
         )
-    if not is_surely_short(state, bytes_max=means.message_bytes_max):
-        import_datagrams(state, means.formats, bytes_max=means.message_bytes_max)
+    if not is_surely_short(state, bytes_max=capabilities.message_bytes_max):
+        import_datagrams(state, capabilities.formats, bytes_max=capabilities.message_bytes_max)
 
 
 def _has_key_exchanges(state: ClientState, formats: Sequence[WireFormat]) -> bool:
@@ -90,8 +90,8 @@ def _has_key_exchanges(state: ClientState, formats: Sequence[WireFormat]) -> boo
     )
 
 
-def _check_ike_sa(sa: IkeSa, means: CharonMeans) -> None:
-    connection = means.connections.get(sa.connection)
+def _check_ike_sa(sa: IkeSa, capabilities: CharonCapabilities) -> None:
+    connection = capabilities.connections.get(sa.connection)
     if connection is None:
         _refuse(
             IneligibleReason.NO_CONNECTION,
@@ -121,8 +121,8 @@ def _check_ike_sa(sa: IkeSa, means: CharonMeans) -> None:
             f"gossipsa does not support the algorithms of the IKE_SA: {error}; use AES or "
             "ChaCha20-Poly1305, with SHA-1, SHA-2, XCBC or CMAC, in the IKE proposals",
         )
-    lacking = _algorithms(sa) - means.algorithms
-    if means.algorithms and lacking:
+    lacking = _algorithms(sa) - capabilities.algorithms
+    if capabilities.algorithms and lacking:
         _refuse(
             IneligibleReason.OTHER,
             f"charon has no plugin for {', '.join(sorted(lacking))}, which the IKE_SA uses; load the same "

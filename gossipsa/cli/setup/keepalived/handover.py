@@ -36,7 +36,9 @@ def is_replaced(survey: HostSurvey, configuration: Configuration) -> bool:
 
 def is_master(survey: HostSurvey, configuration: Configuration) -> bool:
     """True if this host has all of keepalived's groups. If it lacks one, another keepalived is alive."""
-    return all(map(survey.has_address, filter(survey.keepalived.manages, configuration.address_means.groups)))
+    return all(
+        map(survey.has_address, filter(survey.keepalived.manages, configuration.address_backend.groups))
+    )
 
 
 def why_not_stop(survey: HostSurvey, configuration: Configuration, mesh: Mesh) -> str | None:

@@ -238,14 +238,14 @@ def _service_addresses(plan: Plan, editor: _Editor, before: Configuration, optio
             effect = "This gateway can take over these service addresses."
             editor.add("addresses", "takes", [network], effect)
     if options.linked:
-        linked = {str(key): list(map(str, each)) for key, each in before.address_means.linked.items()}
-        groups = {each.address: each for each in before.address_means.group}
+        linked = {str(key): list(map(str, each)) for key, each in before.address_backend.linked.items()}
+        groups = {each.address: each for each in before.address_backend.group}
         effects = []
         for service, address in options.linked:
             if service in groups:
                 groups[service] = with_member(groups[service], address)
                 editor.set("addresses", "group", group_tables(groups.values()), f"{address} joins the group.")
-            elif address not in before.address_means.linked.get(service, ()):
+            elif address not in before.address_backend.linked.get(service, ()):
                 linked[str(service)] = list(dict.fromkeys([*linked.get(str(service), []), str(address)]))
                 effects.append(f"{address} moves together with {service}.")
         if effects:
@@ -328,7 +328,7 @@ def _own_addresses(editor: _Editor, survey: HostSurvey, options: SetupOptions) -
     # A wider network in `takes` may contain the gateways' own addresses as well.
     floating = {each[0] for each in (*service.takes, *options.standby_for) if each.num_addresses == 1}
     floating.update(service.own, options.service_addresses, (linked for _, linked in options.linked))
-    floating.update(address for each in planned.address_means.companions.values() for address in each)
+    floating.update(address for each in planned.address_backend.companions.values() for address in each)
     if survey.keepalived.is_in_use:
         floating.update(each.address for each in survey.keepalived.addresses)
     for key, endpoint in (("listen", planned.listen), ("advertise", planned.gateway.mesh_endpoint)):

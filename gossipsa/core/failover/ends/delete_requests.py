@@ -13,7 +13,7 @@ from gossipsa.core.failover.state.part import FailoverComponent, FailoverDepende
 from gossipsa.core.failover.state.redirect import with_endpoints
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.end_table import ENDS_MAX
-from gossipsa.core.model.ends import HandOverEnd
+from gossipsa.core.model.ends import DelegateDelete
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.timers import Timers
 from gossipsa.errors import CallerError
@@ -34,7 +34,7 @@ _SPREAD, _IDS_MAX = 3, 32
 """How far the message ID that the client expects may be from the record's, and how many IDs are tried."""
 
 
-class _Farewell(msgspec.Struct, gc=False):
+class _DeleteRequest(msgspec.Struct, gc=False):
     record: ClientRecord
     ike_sa: IkeSa
     message_ids: range
@@ -46,13 +46,13 @@ class _Farewell(msgspec.Struct, gc=False):
     """True from a DELETE until the address's next holder has been told to continue."""
 
 
-class Farewells(FailoverComponent):
+class DeleteRequests(FailoverComponent):
     """The terminated sessions whose clients have not answered a DELETE."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._ended = shared.ended
-        self._farewells: dict[IkeSpis, _Farewell] = {}
+        self._requests: dict[IkeSpis, _DeleteRequest] = {}
         self._due: Timers[IkeSpis] = Timers()
         self._paced_ns = 0
 
@@ -75,8 +75,8 @@ class Farewells(FailoverComponent):
         if untaken is not None and untaken.spis == ike_sa.spis:
             first = untaken.message_id
         ids = range(max(0, first - _SPREAD), min(last + _SPREAD * may_be_ahead, MESSAGE_ID_MAX) + 1)
-        if ike_sa.spis not in self._farewells and len(self._farewells) < ENDS_MAX:
-            self._farewells[ike_sa.spis] = _Farewell(
+        if ike_sa.spis not in self._requests and len(self._requests) < ENDS_MAX:
+            self._requests[ike_sa.spis] = _DeleteRequest(
                 record,
                 ike_sa,
                 ids[:_IDS_MAX],
@@ -87,13 +87,13 @@ class Farewells(FailoverComponent):
 
     def ike_received(self, header: Header, data: bytes, source: Endpoint) -> None:
         """Stop on the client's response. Its request shows where it is now."""
-        farewell = self._farewells.get(IkeSpis(header.spi_i, header.spi_r)) if self._farewells else None
-        if farewell is not None and is_authentic(data, farewell.ike_sa):
-            farewell.ike_sa = replace(farewell.ike_sa, remote=source)
+        request = self._requests.get(IkeSpis(header.spi_i, header.spi_r)) if self._requests else None
+        if request is not None and is_authentic(data, request.ike_sa):
+            request.ike_sa = replace(request.ike_sa, remote=source)
             if header.is_response:
                 # If it may belong to an earlier request, one more round follows.
-                farewell.is_answered |= header.message_id >= farewell.first_delete
-                farewell.until_ns = 0
+                request.is_answered |= header.message_id >= request.first_delete
+                request.until_ns = 0
 
     def next_deadline_ns(self) -> int | None:
         due_ns = self._due.next_deadline_ns()
@@ -101,37 +101,37 @@ class Farewells(FailoverComponent):
 
     def tick(self, *, now_ns: int) -> None:
         for spis in self._due.pop_due(now_ns, at_most=1) if now_ns >= self._paced_ns else ():
-            farewell, self._paced_ns = self._farewells.pop(spis), now_ns + _PACE_NS
-            if farewell.is_answered or self._ended.get(farewell.record.client) is None:
+            request, self._paced_ns = self._requests.pop(spis), now_ns + _PACE_NS
+            if request.is_answered or self._ended.get(request.record.client) is None:
                 continue
             try:
-                self._send(farewell, now_ns)
+                self._send(request, now_ns)
             except CallerError as error:
-                self._outbox.report("record-unusable", client=farewell.record.client, detail=str(error))
+                self._outbox.report("record-unusable", client=request.record.client, detail=str(error))
                 continue
-            if now_ns < farewell.until_ns:
-                self._farewells[spis] = farewell
+            if now_ns < request.until_ns:
+                self._requests[spis] = request
                 self._due.set(spis, now_ns + _RETRANSMIT_NS)
 
-    def _send(self, farewell: _Farewell, now_ns: int) -> None:
-        ike_sa, addresses = farewell.ike_sa, self._advertised_addresses
+    def _send(self, request: _DeleteRequest, now_ns: int) -> None:
+        ike_sa, addresses = request.ike_sa, self._advertised_addresses
         address = ike_sa.local.address
         is_here = addresses.is_address_here(address) or not addresses.is_service_address(address)
         if is_here and not self._isolation.was_cut_off(now_ns=now_ns):
-            farewell.is_sending = True
-            for _, data in delete_requests(ike_sa, farewell.message_ids, self._entropy):
+            request.is_sending = True
+            for _, data in delete_requests(ike_sa, request.message_ids, self._entropy):
                 self._outbox.do(SendIke(source=ike_sa.local, destination=ike_sa.remote, data=data))
-        elif farewell.is_sending and not is_here:
-            self._hand_over(farewell)
+        elif request.is_sending and not is_here:
+            self._delegate(request)
 
-    def _hand_over(self, farewell: _Farewell) -> None:
+    def _delegate(self, request: _DeleteRequest) -> None:
         """The address's new holder may never have had the record, or may have restarted since."""
-        record, ike_sa = farewell.record, farewell.ike_sa
+        record, ike_sa = request.record, request.ike_sa
         holder = self._advertised_addresses.other_holder(ike_sa.local.address)
         end = self._ended.get(record.client)
         if end is not None and holder:
-            farewell.is_sending = False
+            request.is_sending = False
             state = with_endpoints(record.state, local=ike_sa.local, remote=ike_sa.remote)
             self._outbox.send(
-                holder.gateway, HandOverEnd(end=end.as_sent(), record=replace(record, state=state))
+                holder.gateway, DelegateDelete(end=end.as_sent(), record=replace(record, state=state))
             )

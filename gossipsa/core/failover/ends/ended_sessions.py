@@ -11,7 +11,7 @@ from itertools import islice
 
 from msgspec.structs import replace
 
-from gossipsa.core.failover.ends.delete_requests import Farewells
+from gossipsa.core.failover.ends.delete_requests import DeleteRequests
 from gossipsa.core.failover.ends.early_ends import EarlyEnd, EarlyEnds
 from gossipsa.core.failover.ends.last_messages import LastMessages
 from gossipsa.core.failover.ends.terminations import Termination, Terminations, was_stale
@@ -23,7 +23,7 @@ from gossipsa.core.failover.state.states import AT_TARGET, State
 from gossipsa.core.failover.takeover.takeovers import Takeovers
 from gossipsa.core.model.effects import RemoveClient, TerminateClient
 from gossipsa.core.model.end_table import ENDS_MAX
-from gossipsa.core.model.ends import DatedEnd, EndKind, EndSessions, HandOverEnd, SessionEnd
+from gossipsa.core.model.ends import DatedEnd, DelegateDelete, EndKind, EndSessions, SessionEnd
 from gossipsa.core.model.failover_messages import AcknowledgeOwnership, AnnounceOwnership, Ownership
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.core.model.record import ClientRecord
@@ -58,11 +58,11 @@ class EndedSessions(FailoverComponent):
         *,
         takeovers: Takeovers,
         conflicts: Conflicts,
-        farewells: Farewells,
+        delete_requests: DeleteRequests,
     ) -> None:
         super().__init__(shared)
         self._ends = shared.ended
-        self._takeovers, self._conflicts, self._farewells = takeovers, conflicts, farewells
+        self._takeovers, self._conflicts, self._delete_requests = takeovers, conflicts, delete_requests
         self._unchecked: dict[ClientId, None] = {}
         self._terminating: Timers[ClientId] = Timers()
         self._untold: dict[GatewayName, list[SessionEnd]] = {}
@@ -155,7 +155,7 @@ class EndedSessions(FailoverComponent):
             client=client, kind=kind, last=None if kind is EndKind.ORDERED else Ownership.of(record)
         )
         self._announce_last(context)
-        if context.installed.found_ns is not None or record.found_ike_sa is not None:
+        if context.installed.adopted_ns is not None or record.adopted_ike_sa is not None:
             is_forced = not is_stopping and (how is Deletion.FORCED or is_premature)
             self._note_early(context, how, EarlyEnd(kind, now_ns - age_ns, is_forced), now_ns)
         if how is Deletion.FORCED and self._misses_gateways():
@@ -166,14 +166,16 @@ class EndedSessions(FailoverComponent):
             if record.former_owners and record.presumed is None:
                 self._ends.add(end)
             return
-        if (taken := context.whereabouts.taken) is not None and not self._peers.is_alive(taken.owner):
+        if (taken := context.evidence.taken) is not None and not self._peers.is_alive(taken.owner):
             self._left_behind[taken.state.ike_sa.spis] = client
             if len(self._left_behind) > _REPEATED_MAX:
                 del self._left_behind[next(iter(self._left_behind))]
         replicas = [each.gateway for each in record.replicas]
         self._publish(end, (*(replicas or self._peers.live()[:_WITNESSES]), *context.owned.former))
         if kind is not EndKind.CLOSED:
-            self._farewells.begin(record, may_be_ahead=False, is_sent=how is Deletion.FORCED, now_ns=now_ns)
+            self._delete_requests.begin(
+                record, may_be_ahead=False, is_sent=how is Deletion.FORCED, now_ns=now_ns
+            )
 
     def _note_early(self, context: ClientContext, how: Deletion, end: EarlyEnd, now_ns: int) -> None:
         """A deliberate end is never doubtful here, because its date lets the next owner judge it."""
@@ -186,7 +188,7 @@ class EndedSessions(FailoverComponent):
             end.kind = EndKind.TERMINATED
         elif how is Deletion.CLOSED and (end.at_ns < now_ns or message.ends()):
             end.kind = EndKind.CLOSED
-        if end.kind is not EndKind.DOUBTFUL and context.record.found_ike_sa == context.ike_sa.spis:
+        if end.kind is not EndKind.DOUBTFUL and context.record.adopted_ike_sa == context.ike_sa.spis:
             # A former owner that is unaware of this one may yet release the client to this gateway.
             self._ike_daemon.found_terminations((context.ike_sa.spis,))
         self._early.add(context.record.state, end)
@@ -211,7 +213,7 @@ class EndedSessions(FailoverComponent):
         if record.epoch.counter:
             self._publish(SessionEnd(client=record.client, kind=early.kind, last=last), self._peers.live())
             if not is_closed:
-                self._farewells.begin(record, may_be_ahead=False, now_ns=now_ns)
+                self._delete_requests.begin(record, may_be_ahead=False, now_ns=now_ns)
         return True
 
     def _watch(self, client: ClientId, how: Deletion, age_ns: int, now_ns: int) -> None:
@@ -339,18 +341,18 @@ class EndedSessions(FailoverComponent):
         """End a session that was terminated on its former owner, unless that IKE_SA was stale by then."""
         last, client = dated.last, dated.last.client
         context = self._contexts.ours(client)
-        if (source := context.whereabouts.taken if context else self._store.get(client)) is None:
+        if (source := context.evidence.taken if context else self._store.get(client)) is None:
             return
         if source.owner == last.owner:
             last = Ownership.of(source)
         elif source.presumed is not None and source.presumed.owner == last.owner:
             # The client has moved on, but has confirmed no owner since the sender.
-            last = Ownership(client, last.owner, source.presumed.epoch, source.obeyed)
+            last = Ownership(client, last.owner, source.presumed.epoch, source.last_confirmed)
         end = SessionEnd(client, EndKind.CLOSED if dated.is_closed else EndKind.TERMINATED, last)
         if not end.covers(source):
             # The client has been at a third gateway, for an unknown time.
             return
-        since_ns = (context.whereabouts.first_heard_ns or context.whereabouts.heard_ns) if context else None
+        since_ns = (context.evidence.first_heard_ns or context.evidence.heard_ns) if context else None
         if since_ns is None:
             # Not an order, because this gateway may be unaware of another one that serves the client.
             self._publish(end, ())
@@ -358,13 +360,13 @@ class EndedSessions(FailoverComponent):
             # mark: dated-end-ordered
             self.order((client,))
 
-    def hear_hand_over(self, message: HandOverEnd, *, now_ns: int) -> None:
+    def hear_delegated_delete(self, message: DelegateDelete, *, now_ns: int) -> None:
         """Continue a former holder's DELETEs. A record that this gateway has itself takes precedence."""
         record = message.record
         self.hear(EndSessions(ends=(message.end,)), now_ns=now_ns)
         end = self._ends.get(record.client)
         if end is not None and end.kind >= EndKind.TERMINATED and record.is_sound and end.covers(record):
-            self._farewells.begin(record, may_be_ahead=end.kind is EndKind.ORDERED, now_ns=now_ns)
+            self._delete_requests.begin(record, may_be_ahead=end.kind is EndKind.ORDERED, now_ns=now_ns)
 
     def mentioned(self, sender: GatewayName, clients: Collection[ClientId]) -> None:
         """Tell a gateway which of the clients in its message have ended, ahead of any other answer."""
@@ -447,7 +449,7 @@ class EndedSessions(FailoverComponent):
                 self._ends.retract(end)
             return
         if end.kind is not EndKind.CLOSED:
-            self._farewells.begin(record, may_be_ahead=end.kind is EndKind.ORDERED, now_ns=now_ns)
+            self._delete_requests.begin(record, may_be_ahead=end.kind is EndKind.ORDERED, now_ns=now_ns)
         if context is None:
             self._takeovers.drop_copy(client, record.epoch, now_ns=now_ns)
         elif (last := end.as_sent().last) is None or (
@@ -513,4 +515,4 @@ class EndedSessions(FailoverComponent):
 
 def _may_have_new_owner(context: ClientContext) -> bool:
     """Recovery gives the first epoch to a client whose record has come from its new owner."""
-    return context.installed.found_ns is not None and context.record.epoch.counter == 1
+    return context.installed.adopted_ns is not None and context.record.epoch.counter == 1

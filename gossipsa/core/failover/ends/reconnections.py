@@ -55,9 +55,9 @@ class Reconnections(FailoverComponent):
         attempt.may_be_replaced = True
         self._deadlines.set(Due.REPLACED, context, now_ns + _UNANSWERED_NS)
         # The IKE daemon may have deleted what the takeover has installed.
-        self._takeovers.call_quietly(context, now_ns=now_ns)
+        self._takeovers.redirect_quietly(context, now_ns=now_ns)
         attempt.redirect.begin_again()
-        self._takeovers.call_now(attempt.redirect.spis, now_ns=now_ns)
+        self._takeovers.redirect_now(attempt.redirect.spis, now_ns=now_ns)
 
     def _end(self, context: ClientContext, now_ns: int) -> None:
         takeover, old = self._contexts.single_takeover(context.client), self._store.get(context.client)

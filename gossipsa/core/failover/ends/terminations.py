@@ -51,7 +51,7 @@ class Termination(msgspec.Struct):
     is_crossed: bool
     """True if another installation of the client is known to have begun."""
     is_deliberate: Callable[[], bool] | None
-    """None if the way of the deletion shows that."""
+    """None if the kind of deletion shows that."""
     reviews: int = 0
     last: Ownership | None = None
     """Set if the IKE daemon has begun the deletion, so that it can become a `DatedEnd`."""

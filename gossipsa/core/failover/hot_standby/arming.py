@@ -40,7 +40,7 @@ class Stage(IntEnum):
     ORDERED = auto()
     ARMED = auto()
     GROUPED = auto()
-    CALLED = auto()
+    REDIRECTED = auto()
     """It was sent its redirect, or a path test."""
     ANSWERED = auto()
     SENT = auto()
@@ -204,11 +204,11 @@ class Arming(FailoverComponent):
         """Pass new counters on to the driver. This must precede any `ForwardArmed` of the same run."""
         counted, self._counted, patches = self._counted, {}, []
         for client in counted:
-            armed, kept = self._armed.get(client), self._store.peek(client)
+            armed, copy = self._armed.get(client), self._store.peek(client)
             if client in self._ordered:
                 self._counted[client] = None
-            elif armed is not None and kept is not None and Stage.ARMED <= armed.stage < Stage.SENT:
-                armed.counters = kept.read_counters()
+            elif armed is not None and copy is not None and Stage.ARMED <= armed.stage < Stage.SENT:
+                armed.counters = copy.read_counters()
                 patches.append((client, armed.counters))
                 for each in armed.counters:
                     # A creator whose gossipsa was stopped may have sent beyond its ceiling.
@@ -282,8 +282,8 @@ class Arming(FailoverComponent):
         return Method(local, needs_answer=not stays)
 
     def _prepare(self, client: ClientId) -> Armed | None:
-        kept = self._store.peek(client)
-        if kept is None or kept.obstacle or kept.is_brought or kept.owner == self._me.gateway:
+        copy = self._store.peek(client)
+        if copy is None or copy.obstacle or copy.is_from_ticket or copy.owner == self._me.gateway:
             return None
         if self._contexts.busy_among((client,)) or not self._eligibility.is_checked(client):
             return None
@@ -308,7 +308,7 @@ class Arming(FailoverComponent):
             data = redirect.first_request()
             exchange = redirect, SendRedirect(client=client, source=local, destination=remote, data=data)
         ceiling = max(each.last for each in ranges.values())
-        cohort = Cohort(kept.owner, kept.epoch, kept.replicas, kept.address, method, ceiling)
+        cohort = Cohort(copy.owner, copy.epoch, copy.replicas, copy.address, method, ceiling)
         return Armed(record, state, ranges, record.counters, cohort, exchange)
 
     def _has_rival(self, record: ClientRecord) -> bool:

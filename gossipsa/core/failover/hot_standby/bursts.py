@@ -85,20 +85,20 @@ class Burst(FailoverComponent):
             if self._pinholes.of(armed.record.client, now_ns=now_ns) or self._collides(armed):
                 self.left.append(armed.record.client)
             else:
-                self.call(armed, now_ns)
+                self.send_request(armed, now_ns)
 
-    def call(self, armed: Armed, now_ns: int) -> None:
+    def send_request(self, armed: Armed, now_ns: int) -> None:
         """Send the request, or first the path test if it comes from a service address."""
         assert armed.exchange is not None
         redirect, request = armed.exchange
-        tests = redirect.way_tests()
+        tests = redirect.path_tests()
         self._outbox.effects += (request,) if tests is None else redirect.as_effects(tests)
-        armed.stage = Stage.CALLED
+        armed.stage = Stage.REDIRECTED
         self._in_flight[request.client] = now_ns
         self._in_flight.move_to_end(request.client)
 
     def hear(self, armed: Armed, data: bytes, source: Endpoint, now_ns: int) -> None:
-        """Handle a response on the IKE_SA of a client that was called."""
+        """Handle a response on the IKE_SA of a client that was redirected."""
         assert armed.exchange is not None
         redirect, request = armed.exchange
         if redirect.hear(data):

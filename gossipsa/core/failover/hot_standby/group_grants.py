@@ -52,13 +52,13 @@ class GroupGrants(FailoverComponent):
         shared: FailoverDependencies,
         *,
         claims: Claims,
-        turns: TakeoverPriority,
+        priority: TakeoverPriority,
         groups: GroupTakeovers,
     ) -> None:
         super().__init__(shared)
         self._claims = claims
         self._groups = groups
-        self._priority = turns
+        self._priority = priority
         self._grants: list[_Grant] = []
         self._grant_of: dict[ClientId, _Grant] = {}
         self._now_ns = 0
@@ -75,7 +75,7 @@ class GroupGrants(FailoverComponent):
             return
         ours = self._groups.contest(claim, Epoch.above(base.counter, sender.boot))
         busy = self._contexts.busy_among(claim.clients)
-        idle = {c: False for c in claim.clients if (kept := peek(c)) and kept.epoch == base and c not in busy}
+        idle = {c: False for c in claim.clients if (copy := peek(c)) and copy.epoch == base and c not in busy}
         others = [c for c in claim.clients if c not in idle and c not in ours and (c in busy or peek(c))]
         refused = [c for c in others[:_JUDGED_MAX] if not self._grants_singly(sender, claim, c, now_ns)]
         answer = AnswerGroupClaim(claim.number, False, (*sorted(ours), *refused, *others[_JUDGED_MAX:]))
@@ -90,8 +90,8 @@ class GroupGrants(FailoverComponent):
     def _grants_singly(
         self, sender: GatewayInstance, claim: ClaimGroup, client: ClientId, now_ns: int
     ) -> bool:
-        kept, epoch = self._store.peek(client), Epoch.above(claim.base.counter, sender.boot)
-        single = _claim_of(client, kept.keys if kept else (), epoch, claim.ceiling)
+        copy, epoch = self._store.peek(client), Epoch.above(claim.base.counter, sender.boot)
+        single = _claim_of(client, copy.keys if copy else (), epoch, claim.ceiling)
         ours = self._groups.outbids(client, epoch)
         return (
             self._claims.judge(sender, single, claim.owner, now_ns, outbid_by=ours)[0] is ClaimVerdict.GRANTED
@@ -130,20 +130,20 @@ class GroupGrants(FailoverComponent):
             self._grants = [grant for grant in self._grants if grant.clients]
 
     def _apply(self, client: ClientId) -> None:
-        grant, kept, now_ns = self._grant_of.pop(client), self._store.peek(client), self._now_ns
+        grant, copy, now_ns = self._grant_of.pop(client), self._store.peek(client), self._now_ns
         is_released, claim = grant.clients.pop(client), grant.claim
-        if kept is None or kept.epoch.boot == grant.claimant.boot:
+        if copy is None or copy.epoch.boot == grant.claimant.boot:
             return
-        if kept.epoch != claim.base:
-            self._store.raise_ceilings(client, {key.outbound_spi: claim.ceiling for key in kept.keys})
+        if copy.epoch != claim.base:
+            self._store.raise_ceilings(client, {key.outbound_spi: claim.ceiling for key in copy.keys})
             return
         epoch = Epoch.above(claim.base.counter, grant.claimant.boot)
-        single = _claim_of(client, kept.keys, epoch, claim.ceiling)
-        context = self._claims.grant(grant.claimant.gateway, single, kept, now_ns)
+        single = _claim_of(client, copy.keys, epoch, claim.ceiling)
+        context = self._claims.grant(grant.claimant.gateway, single, copy, now_ns)
         context.attempt.released, context.attempt.has_lost_rival = is_released, grant.is_claimant_lost
-        if not is_released and self._peers.is_alive(kept.owner):
+        if not is_released and self._peers.is_alive(copy.owner):
             self._contexts.fire(context, Event.OWNER_ALIVE, now_ns=now_ns)
-        elif grant.is_claimant_lost or kept.address in grant.addresses_come:
+        elif grant.is_claimant_lost or copy.address in grant.addresses_come:
             self._contexts.fire(context, Event.RIVAL_ENDED, now_ns=now_ns)
 
 

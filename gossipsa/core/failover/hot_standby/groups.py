@@ -23,7 +23,7 @@ import msgspec
 from gossipsa.core.failover.hot_standby.arming import Armed, Arming, Cohort, Stage
 from gossipsa.core.failover.hot_standby.bursts import Burst
 from gossipsa.core.failover.hot_standby.group_claims import GroupClaim
-from gossipsa.core.failover.keys.numbers import TakerNumbers
+from gossipsa.core.failover.keys.numbers import TakeoverNumbers
 from gossipsa.core.failover.state.attempt import Exposure, TakeoverAttempt
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
@@ -114,7 +114,7 @@ class GroupTakeovers(FailoverComponent):
         *,
         arming: Arming,
         takeovers: Takeovers,
-        numbers: TakerNumbers,
+        numbers: TakeoverNumbers,
         pinholes: NatPinholes,
         redirected_owners: RedirectedOwners,
     ) -> None:
@@ -307,7 +307,7 @@ class GroupTakeovers(FailoverComponent):
                 # Outside its group, an unreleased client would have no traffic until its release.
                 if client not in group.unreleased or group.clients[client].stage is not Stage.GROUPED:
                     self._contexts.detach(client)
-            elif (armed := group.clients[client]).stage is Stage.CALLED:
+            elif (armed := group.clients[client]).stage is Stage.REDIRECTED:
                 self._burst.hear(armed, data, source, now_ns)
                 return True
         return False
@@ -327,8 +327,8 @@ class GroupTakeovers(FailoverComponent):
     def path_opened(self, spis: IkeSpis, *, now_ns: int) -> None:
         for client in self._store.with_responder_spi(spis.responder):
             group = self._group_of.get(client)
-            if group is not None and group.clients[client].stage is Stage.CALLED and not group.is_stopped:
-                self._burst.call(group.clients[client], now_ns)
+            if group is not None and group.clients[client].stage is Stage.REDIRECTED and not group.is_stopped:
+                self._burst.send_request(group.clients[client], now_ns)
 
     def forwarded(self, event: ArmedForwarded, *, now_ns: int) -> None:
         results = (
@@ -531,7 +531,7 @@ class GroupTakeovers(FailoverComponent):
         attempt.is_in_crowd = stage in _SENT and _is_in_crowd(armed, group)
         attempt.is_passed = group.cause is Cause.PASSED
         group.unreleased.discard(client)
-        if stage >= Stage.CALLED and armed.exchange is not None:
+        if stage >= Stage.REDIRECTED and armed.exchange is not None:
             attempt.redirect, attempt.exposure = armed.exchange[0], Exposure.REDIRECT
         context = self._contexts.begin_takeover(client, attempt, now_ns=now_ns)
         self._contexts.listen(context, *spis_in_use(armed.state))
@@ -539,9 +539,9 @@ class GroupTakeovers(FailoverComponent):
             self._takeovers.continue_armed(context, self._as_sent(armed), armed.state, now_ns=now_ns)
             if stage is Stage.FORWARDED:
                 self._takeovers.forwarded(client, has_traffic=True, now_ns=now_ns)
-        elif stage is Stage.CALLED and self._may_have_moved(armed):
+        elif stage is Stage.REDIRECTED and self._may_have_moved(armed):
             due_ns = self._burst.forget(client, now_ns)
-            self._takeovers.continue_called(context, self._as_sent(armed), due_ns=due_ns, now_ns=now_ns)
+            self._takeovers.continue_redirected(context, self._as_sent(armed), due_ns=due_ns, now_ns=now_ns)
         else:
             if stage is Stage.FAILED:
                 attempt.exposure = Exposure.EARLIER_ESP
@@ -558,21 +558,21 @@ class GroupTakeovers(FailoverComponent):
 
     def _as_sent(self, armed: Armed) -> ClientRecord:
         """Return the record of the SAs in the kernel, with the newest message IDs."""
-        state, kept = armed.record.state, self._store.peek(armed.record.client)
-        if kept is not None and kept.responder_spi == state.ike_sa.spis.responder:
+        state, copy = armed.record.state, self._store.peek(armed.record.client)
+        if copy is not None and copy.responder_spi == state.ike_sa.spis.responder:
             state = state.with_message_ids(
-                initiator=kept.message_id_initiator, responder=kept.message_id_responder
+                initiator=copy.message_id_initiator, responder=copy.message_id_responder
             )
         return msgspec.structs.replace(armed.record, state=state, counters=armed.counters)
 
     def _catch_up(self, context: ClientContext, group: _Group) -> None:
         """Apply what has happened to all takeovers while the client had no context."""
-        attempt, kept, now_ns = context.attempt, self._store.peek(context.client), self._now_ns
-        if kept is None or kept.epoch != attempt.base:
-            self._takeovers.superseded(context.client, None, by=kept.owner if kept else None, now_ns=now_ns)
+        attempt, copy, now_ns = context.attempt, self._store.peek(context.client), self._now_ns
+        if copy is None or copy.epoch != attempt.base:
+            self._takeovers.superseded(context.client, None, by=copy.owner if copy else None, now_ns=now_ns)
         elif context.state is not State.WAITING:
             if group.is_owner_back:
-                self._notices.tell_of_call(context, attempt.owner, OfferOutcome.CALLED)
+                self._notices.report_redirect(context, attempt.owner, OfferOutcome.REDIRECTED)
             if self._has_lost_address(group):
                 self._contexts.fire(context, Event.UNANSWERED, now_ns=now_ns)
         elif not attempt.released and self._peers.is_alive(attempt.owner):

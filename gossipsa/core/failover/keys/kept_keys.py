@@ -44,7 +44,7 @@ class KeptKeys(FailoverComponent):
 
     def ages(self, context: ClientContext, now_ns: int) -> tuple[int, tuple[KeyAge, ...]]:
         """Return the age of the IKE_SA, and those of the CHILD_SAs that are owed no rekey, in ms."""
-        evidence, dates = context.whereabouts, self.dates.of(context).values()
+        evidence, dates = context.evidence, self.dates.of(context).values()
         ages = {each.spi: max(0, now_ns // MS - each.at_ms) for each in dates if each.at_ms is not None}
         owed = set(self._replicator.keys_to_replace(context.record))
         if evidence.keeps_keys and evidence.former is None:
@@ -61,7 +61,7 @@ class KeptKeys(FailoverComponent):
         if state is not None:
             ages = {each.outbound_spi: each.age_ms for each in state.key_ages}
             if context.attempt.final is not None:
-                context.whereabouts.moved_exactly_ns, context.whereabouts.kept_spis = (
+                context.evidence.moved_exactly_ns, context.evidence.kept_spis = (
                     stated_ns,
                     frozenset(ages),
                 )
@@ -71,14 +71,14 @@ class KeptKeys(FailoverComponent):
 
     def awaits_counters(self, context: ClientContext, now_ns: int) -> bool:
         """True while the former owner of an exact move may still close the replay windows."""
-        former, moved_ns = context.whereabouts.former, context.whereabouts.moved_exactly_ns
+        former, moved_ns = context.evidence.former, context.evidence.moved_exactly_ns
         if former is None or moved_ns is None:
             return False
         return is_running(self._peers, former) and now_ns < moved_ns + _COUNTERS_NS
 
     def why_rekey(self, context: ClientContext) -> str:
         """Return why a client needs a rekey in spite of an exact move, or ""."""
-        record, evidence = context.record, context.whereabouts
+        record, evidence = context.record, context.evidence
         if self._settings.rekey_after_planned_move:
             return "rekey_after_takeover is set"
         if evidence.former is not None:

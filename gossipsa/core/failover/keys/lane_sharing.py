@@ -40,7 +40,7 @@ _KEPT_WHEN_DRAINED = 2
 """One for this gateway, and one for an owner that reboots: either may be the next to serve the client."""
 _HANDED_ON_AT_ONCE = 1_024
 _HANDED_ON_AT_EXIT = 20_000
-"""Clients whose lanes a leaving gateway hands on, in one run. More would delay its farewell."""
+"""Clients whose lanes a leaving gateway hands on, in one run. More would delay its leaving."""
 _SENDERS_MAX = 100_000
 """Further instances are ignored, because forgetting one would let its duplicates in."""
 
@@ -235,7 +235,7 @@ class LaneSharing(FailoverComponent):
     def _hand_on(self, key: KeyId, heirs: Iterable[GatewayName], *, keep: int = 0) -> None:
         # A gateway may get the client before the end of its drain is known here.
         names = sorted(filter(self._may_get, heirs), key=self._peers.is_draining)
-        heir = self._peers.holder(names[0]) if names else None
+        heir = self._peers.instance(names[0]) if names else None
         count = self._count(key) - keep
         if (held_back := self._held_back.get(key[0])) is not None:
             count = 0 if key in held_back else count - min(_HELD_BACK_MAX, count // 2)

@@ -385,8 +385,8 @@ class Lifetimes(FailoverComponent):
         One from a ticket is replaced even if it has no lifetime: the ticket has crossed the public network,
         and other gateways can decrypt it.
         """
-        taken = context.whereabouts.taken
-        is_from_ticket = taken is not None and taken.is_brought
+        taken = context.evidence.taken
+        is_from_ticket = taken is not None and taken.is_from_ticket
         if not sa.lifetime.rekey_s:
             return _UNDATED_NS if is_from_ticket and self._settings.rekey_after_takeover else None
         delay_ns = min(_UNDATED_NS, sa.margin_ns // 2)
@@ -400,4 +400,4 @@ class Lifetimes(FailoverComponent):
 def _is_awake(context: ClientContext, now_ns: int) -> bool:
     ids = context.window
     has_answered = ids is not None and ids.is_certain and ids.is_in_sync and ids.since_ns > now_ns - _AWAKE_NS
-    return has_answered or context.whereabouts.is_heard_since(now_ns - _AWAKE_NS)
+    return has_answered or context.evidence.is_heard_since(now_ns - _AWAKE_NS)

@@ -2,7 +2,7 @@
 
 ipsec/lanes.py defines lanes, and docs/internals/failover.md explains why the numbers stay unique.
 
-`TakerNumbers` chooses a standby's epoch and sequence numbers. They are unique to this instance even if
+`TakeoverNumbers` chooses a standby's epoch and sequence numbers. They are unique to this instance even if
 another gateway takes the same client over. The numbers lie above all that may have been sent, because the
 client drops lower ones as replays. Another replica's claim counts only until that replica ends it, which
 means that it sent nothing. So replicas that take turns at a sleeping client do not use up their lanes.
@@ -30,7 +30,7 @@ from gossipsa.ipsec.lanes import ROUND_PACKETS, SHARED_FIRST, NumberRange
 from gossipsa.ipsec.security_association import ends_of
 
 
-class TakerNumbers(FailoverComponent):
+class TakeoverNumbers(FailoverComponent):
     """Chooses a takeover's epoch, and its sequence numbers from the lanes that this instance was granted."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
@@ -60,7 +60,7 @@ class TakerNumbers(FailoverComponent):
         attempt.raise_epoch(record.epoch, self._me.boot)
         attempt.use_numbers(self.free_ranges(record))
         if len(attempt.ranges) < len(record.keys):
-            if not record.is_brought and not _has_spoiled_key(record):
+            if not record.is_from_ticket and not _has_spoiled_key(record):
                 self._outbox.report("no-lane", client=record.client, gateway=attempt.owner)
             return False
         return True
@@ -140,7 +140,7 @@ _RAISE_WAIT_NS = 1_000_000_000
 
 def _can_have_served(gateway: GatewayName, context: ClientContext) -> bool:
     """True for a former owner, and for a replica, which may have taken the client during a partition."""
-    record, taken = context.record, context.whereabouts.taken
+    record, taken = context.record, context.evidence.taken
     replicas = (*record.replicas, *(taken.replicas if taken else ()))
     return gateway in (*record.former_owners, *context.owned.former, *(each.gateway for each in replicas))
 
@@ -170,20 +170,20 @@ class RaisedCeilings(FailoverComponent):
         if ceiling >= SHARED_FIRST and not event.hard:
             self._go_above(context, event.outbound_spi, ceiling, now_ns)
 
-    def numbers_spent(self, case: ClientContext, outbound_spi: int, *, now_ns: int) -> None:
+    def numbers_spent(self, context: ClientContext, outbound_spi: int, *, now_ns: int) -> None:
         """Give a fresh range to an SA that has none. This also helps a client that refuses rekeys."""
-        for key in () if case.record.is_brought else case.record.keys:
+        for key in () if context.record.is_from_ticket else context.record.keys:
             if key.outbound_spi == outbound_spi:
-                self._go_above(case, outbound_spi, key.ceiling, now_ns)
+                self._go_above(context, outbound_spi, key.ceiling, now_ns)
 
-    def go_above_target(self, case: ClientContext, *, now_ns: int) -> None:
+    def go_above_target(self, context: ClientContext, *, now_ns: int) -> None:
         """Move all keys above the numbers that a switchover's target may have used in its first range."""
-        record = case.record
+        record = context.record
         for outbound_spi, above in ceilings_after_takeover(record).items():
             # mark: lane-exhausted-on-return
-            if not self._go_above(case, outbound_spi, above, now_ns):
+            if not self._go_above(context, outbound_spi, above, now_ns):
                 # The client may drop lower numbers as replays now, so only a new key helps.
-                self._rekeying.children(case, (outbound_spi,), Need.LIMIT, now_ns=now_ns)
+                self._rekeying.children(context, (outbound_spi,), Need.LIMIT, now_ns=now_ns)
 
     def hear_last_numbers(
         self, message: CloseWindows, *, now_ns: int, sender: GatewayName | None = None
@@ -204,20 +204,20 @@ class RaisedCeilings(FailoverComponent):
                     # mark: rivals-numbers-passed
                     self._go_above(context, key.outbound_spi, sent[key.outbound_spi], now_ns)
 
-    def use_known(self, case: ClientContext, now_ns: int) -> None:
+    def use_known(self, context: ClientContext, now_ns: int) -> None:
         """Give the kernel the new ranges once all replicas have acknowledged them or timed out (rule J2)."""
-        raising = case.installed.raising
+        raising = context.installed.raising
         if not raising:
             return
-        is_known = len(case.owned.acknowledged_by()) == len(case.owned.copies)
+        is_known = len(context.owned.acknowledged_by()) == len(context.owned.copies)
         for spi, (numbers, due_ns) in tuple(raising.items()):
             if is_known or now_ns >= due_ns:
-                case.installed.ceiling_raised(spi)
-                self._move_numbers(case.record, spi, numbers)
+                context.installed.ceiling_raised(spi)
+                self._move_numbers(context.record, spi, numbers)
         if raising:
-            self._deadlines.set(Due.CEILING, case, min(due_ns for _, due_ns in raising.values()))
+            self._deadlines.set(Due.CEILING, context, min(due_ns for _, due_ns in raising.values()))
         else:
-            self._deadlines.cancel(Due.CEILING, case)
+            self._deadlines.cancel(Due.CEILING, context)
 
     def _go_above(self, context: ClientContext, outbound_spi: int, above: int, now_ns: int) -> bool:
         """Raise a key's ceiling to the end of this instance's first range above `above`.

@@ -68,20 +68,20 @@ class PacedRekeys(FailoverComponent):
         if self._settings.rekey_after_takeover and client not in self._waiting:
             self._waiting.set(client, now_ns + self._settings.rekey_delay_ns)
 
-    def replace_keys(self, case: ClientContext, *, now_ns: int) -> None:
+    def replace_keys(self, context: ClientContext, *, now_ns: int) -> None:
         """Rekey the CHILD_SAs whose keys other gateways had, once the IKE daemon has the client.
 
         Requests are counted from zero again, because an earlier IKE daemon may have died during the rekey.
         Keys that block outbound traffic are rekeyed at once, and the others are scheduled.
         """
-        case.installed.count_rekey_requests({})
-        if case.owned.is_presumed:
-            self._ask_if_short(case, now_ns)
+        context.installed.count_rekey_requests({})
+        if context.owned.is_presumed:
+            self._ask_if_short(context, now_ns)
             return
-        if case.installed.unusable:
-            self._rekeying.children(case, sorted(case.installed.unusable), Need.BLOCKED, now_ns=now_ns)
-        if self._replicator.keys_to_replace(case.record):
-            self.schedule(case.client, now_ns=now_ns)
+        if context.installed.unusable:
+            self._rekeying.children(context, sorted(context.installed.unusable), Need.BLOCKED, now_ns=now_ns)
+        if self._replicator.keys_to_replace(context.record):
+            self.schedule(context.client, now_ns=now_ns)
 
     def _ask_if_short(self, context: ClientContext, now_ns: int) -> None:
         if context.installed.unusable or any(
@@ -150,7 +150,7 @@ class PacedRekeys(FailoverComponent):
         """Return True if the client counts towards the pace."""
         client = context.client
         self.cancel(client)
-        if context.whereabouts.keeps_keys:
+        if context.evidence.keeps_keys:
             return self._check_kept_keys(context, now_ns)
         wait = self._request(context, now_ns)
         if wait is not None and wait.until_ns is not None:
@@ -167,7 +167,7 @@ class PacedRekeys(FailoverComponent):
             return False
         if not self._replicator.keys_to_replace(context.record) or not (why := self.keys.why_rekey(context)):
             return False
-        context.whereabouts.moved_exactly_ns = None
+        context.evidence.moved_exactly_ns = None
         if refuses_child_rekeys(context.ike_sa):
             return self._rekey_if_needed(context, now_ns)
         self._outbox.report("move-not-silent", client=client, detail=why)

@@ -14,7 +14,7 @@ from gossipsa.core.model.replication_messages import PutRecords, ReturnRecords
 from gossipsa.identifiers import BootId, GatewayName
 from gossipsa.ipsec.security_association import ClientState
 
-_FOUND_MS = 10_000
+_ADOPTION_MS = 10_000
 """The reports on a client show within this time whether it predates them."""
 _TOLD_NS = 100 * MS
 """A burst of records needs each clock once. If that frame is lost, so are records, which are sent again."""
@@ -38,8 +38,8 @@ class SaAges(FailoverComponent):
     def changed(self, context: ClientContext, before: ClientRecord | None, now_ns: int | None) -> None:
         """Date the SAs that the IKE daemon has just reported. `now_ns` is None if the report may be old."""
         record = context.record
-        is_found = (before is None or before.state.is_bare) and _predates_report(record)
-        if before is not None and before.keys is record.keys and not is_found:
+        is_adopted = (before is None or before.state.is_bare) and _predates_report(record)
+        if before is not None and before.keys is record.keys and not is_adopted:
             return
         known, old = self.of(context), set(_spis(before.state)) if before else ()
         dates = {}
@@ -49,7 +49,7 @@ class SaAges(FailoverComponent):
             elif now_ns is not None and spi not in old:
                 dates[spi] = SaDate(spi, now_ns // MS)
         is_same = before is None or before.state.ike_sa.spis == context.ike_sa.spis
-        if is_found and is_same and _is_doubtful(dates.get(spi := spi_of(context.ike_sa)), now_ns):
+        if is_adopted and is_same and _is_doubtful(dates.get(spi := spi_of(context.ike_sa)), now_ns):
             dates.pop(spi, None)
             if self.was_member:
                 dates[spi] = SaDate(spi, None, is_imported=True)
@@ -96,7 +96,7 @@ def _spis(state: ClientState) -> tuple[int, ...]:
 
 
 def _predates_report(record: ClientRecord) -> bool:
-    """True for a client that was found without a record. Only its rekeys reveal its CHILD_SAs."""
+    """True for a client that was adopted without a record. Only its rekeys reveal its CHILD_SAs."""
     ike_sa = record.state.ike_sa
     has_asked = ike_sa.message_id_initiator > (2 if ike_sa.we_initiated else 0)
     return record.epoch.counter == 1 and (has_asked or record.state.lacks_keys)
@@ -106,7 +106,7 @@ def _is_doubtful(date: SaDate | None, now_ns: int | None) -> bool:
     """Later on, a client is without a CHILD_SA for other reasons, such as a hard lifetime."""
     if date is None or date.at_ms is None:
         return True
-    return not date.is_imported and now_ns is not None and now_ns // MS - date.at_ms < _FOUND_MS
+    return not date.is_imported and now_ns is not None and now_ns // MS - date.at_ms < _ADOPTION_MS
 
 
 def _records_in(message: StateMessage) -> Iterable[ClientRecord]:

@@ -48,54 +48,54 @@ class MessageIdSync(FailoverComponent):
 
     # Reports from the IKE daemon
 
-    def restoring(self, case: ClientContext, ike_sa: IkeSa) -> None:
+    def restoring(self, context: ClientContext, ike_sa: IkeSa) -> None:
         """Watch a client that a restarted IKE daemon continues above its predecessor's last request."""
         # mark: last-request-may-be-missed
-        case.watch_message_ids().passed = ike_sa.message_id_initiator
-        case.watch_message_ids().is_restored = True
-        case.watch_message_ids().first_answered = ike_sa.message_id_responder
+        context.watch_message_ids().passed = ike_sa.message_id_initiator
+        context.watch_message_ids().is_restored = True
+        context.watch_message_ids().first_answered = ike_sa.message_id_responder
 
-    def found(self, case: ClientContext, *, now_ns: int) -> None:
+    def found(self, context: ClientContext, *, now_ns: int) -> None:
         """Watch a new client that predates this instance: the IKE daemon rekeys its unknown CHILD_SAs."""
-        if case.record.state.is_bare and case.ike_sa.message_id_initiator:
+        if context.record.state.is_bare and context.ike_sa.message_id_initiator:
             # mark: skipped-requests-recovered
-            case.watch_message_ids()
-            if not case.record.state.lacks_keys:
-                self.asks(case, now_ns=now_ns)
+            context.watch_message_ids()
+            if not context.record.state.lacks_keys:
+                self.asks(context, now_ns=now_ns)
 
-    def has(self, case: ClientContext, *, now_ns: int) -> None:
+    def has(self, context: ClientContext, *, now_ns: int) -> None:
         """Note that the IKE daemon was given message IDs, and therefore has no cached response."""
-        ids, expected = case.watch_message_ids(), case.ike_sa.message_id_responder
+        ids, expected = context.watch_message_ids(), context.ike_sa.message_id_responder
         ids.uncached, ids.is_erased = expected - 1, expected > ids.first_answered
-        unheard, case.installed.unheard = case.installed.unheard, None
+        unheard, context.installed.unheard = context.installed.unheard, None
         if unheard and unheard.spis == ids.spis and unheard.message_id > expected:
             # Do not lose another retransmission: by now they may be half a minute apart.
             # mark: request-from-before-the-takeover-expected
             ids.ignored = unheard.message_id
-            self._ignored.append(case)
-        if case.record.state.lacks_keys and ids.has_gap:
+            self._ignored.append(context)
+        if context.record.state.lacks_keys and ids.has_gap:
             # The client may be asleep.
             ids.owes_rekey = True
             return
-        # mark: found-client-rekeyed
-        if case.whereabouts.taken is None and case.record.state.is_bare and not ids.has_leapt:
-            self._repair.repeat_rekeys(case, (), now_ns=now_ns)
+        # mark: adopted-client-rekeyed
+        if context.evidence.taken is None and context.record.state.is_bare and not ids.has_leapt:
+            self._repair.repeat_rekeys(context, (), now_ns=now_ns)
 
-    def asks(self, case: ClientContext, *, now_ns: int) -> None:
+    def asks(self, context: ClientContext, *, now_ns: int) -> None:
         """Note that the IKE daemon is about to send the client a request, which it will report later."""
-        if (ids := case.window) is not None:
+        if (ids := context.window) is not None:
             ids.quiet_ns = now_ns + _REPORT_DELAY_NS
             if not ids.is_certain and ids.position == ids.reported > ids.passed:
                 # The request may have to wait behind one from before this instance.
                 # mark: unanswered-request-recovered
                 ids.position -= 1
-                self._repair.review(case, now_ns=now_ns)
+                self._repair.review(context, now_ns=now_ns)
 
-    def changed(self, case: ClientContext, *, now_ns: int) -> None:
+    def changed(self, context: ClientContext, *, now_ns: int) -> None:
         """Handle the IKE daemon's update of a client, which may show a request of either side."""
-        if (ids := case.window) is not None:
-            expected = case.ike_sa.message_id_responder
-            ids.follow(case.ike_sa.message_id_initiator)
+        if (ids := context.window) is not None:
+            expected = context.ike_sa.message_id_responder
+            ids.follow(context.ike_sa.message_id_initiator)
             if ids.crossed == expected - 1:
                 ids.uncached, ids.is_erased, ids.crossed = ids.crossed, True, None
             if ids.uncached != expected - 1:
@@ -104,52 +104,56 @@ class MessageIdSync(FailoverComponent):
                 if ids.ignored is not None and ids.ignored < expected:
                     ids.ignored = None
                     ids.request = b""
-                    self._repair.rekey_after_request(case, now_ns=now_ns)
-        if case.ike_window is not None:
+                    self._repair.rekey_after_request(context, now_ns=now_ns)
+        if context.ike_window is not None:
             # After an IKE_SA rekey, this forgets the old one.
-            case.ike_window = ids
-            self._repair.review(case, now_ns=now_ns)
+            context.ike_window = ids
+            self._repair.review(context, now_ns=now_ns)
 
-    def check_answered(self, case: ClientContext, message_id: int, response: bytes = b"") -> None:
+    def check_answered(self, context: ClientContext, message_id: int, response: bytes = b"") -> None:
         """Note a liveness check for which only gossipsa can repeat the response."""
-        ids = case.watch_message_ids()
+        ids = context.watch_message_ids()
         ids.uncached = ids.answered = message_id
         ids.response = response or ids.response
 
     # Messages from the client
 
-    def hear(self, case: ClientContext, header: Header, data: bytes, *, now_ns: int) -> None:
+    def hear(self, context: ClientContext, header: Header, data: bytes, *, now_ns: int) -> None:
         """Check a request from the client for signs that the message IDs are out of sync."""
         if header.is_response:
             return
-        if _repeats_inherited_check(case, header, data):
-            self.check_answered(case, header.message_id)
-        if _is_ignored(case, header.message_id) and is_authentic(data, case.ike_sa):
-            if case.window is None:
+        if _repeats_inherited_check(context, header, data):
+            self.check_answered(context, header.message_id)
+        if _is_ignored(context, header.message_id) and is_authentic(data, context.ike_sa):
+            if context.window is None:
                 # The IKE daemon may be waiting for a response.
-                case.watch_message_ids().quiet_ns = now_ns + _ANSWER_NS
-            ids = case.watch_message_ids()
-            ids.ignored, ids.undelivered_spi = header.message_id, _undelivered_spi(case.record, data)
+                context.watch_message_ids().quiet_ns = now_ns + _ANSWER_NS
+            ids = context.watch_message_ids()
+            ids.ignored, ids.undelivered_spi = header.message_id, _undelivered_spi(context.record, data)
             ids.request = data
-            if not self._deadlines.has(Due.IGNORED, case):
-                self._deadlines.set(Due.IGNORED, case, now_ns + _REPORT_DELAY_NS)
-        if case.window is not None:
-            case.window.heard = header.message_id
-        if case.is_put_off:
+            if not self._deadlines.has(Due.IGNORED, context):
+                self._deadlines.set(Due.IGNORED, context, now_ns + _REPORT_DELAY_NS)
+        if context.window is not None:
+            context.window.heard = header.message_id
+        if context.is_put_off:
             # The client has had no request that it could have ignored.
             return
-        if case.window and not case.window.is_in_sync and is_recent_request(header, data, case.ike_sa):
-            self._repair.leap(case, now_ns=now_ns)
+        if (
+            context.window
+            and not context.window.is_in_sync
+            and is_recent_request(header, data, context.ike_sa)
+        ):
+            self._repair.leap(context, now_ns=now_ns)
 
     def hear_from(
-        self, case: ClientContext, header: Header, data: bytes, source: Endpoint, *, now_ns: int
+        self, context: ClientContext, header: Header, data: bytes, source: Endpoint, *, now_ns: int
     ) -> None:
         """Update the client's address to the source of a recent authentic request (RFC 7296 section 2.23)."""
-        if source != case.remote and is_recent_request(header, data, case.ike_sa):
+        if source != context.remote and is_recent_request(header, data, context.ike_sa):
             # mark: client-heard-at-new-address
-            case.note_heard_at(source)
+            context.note_heard_at(source)
             # mark: outstanding-requests-follow-client
-            self._repair.begin_again(case, now_ns=now_ns)
+            self._repair.begin_again(context, now_ns=now_ns)
 
     def finish(self, *, now_ns: int) -> None:
         """Tell the IKE daemon to expect the requests that it has ignored.
@@ -214,7 +218,7 @@ def _repeats_inherited_check(context: ClientContext, header: Header, data: bytes
     Only the previous instance knew whether the IKE daemon has that response. A second one does no harm.
     """
     ids, ike_sa = context.window, context.ike_sa
-    if ids is None or context.installed.found_ns is None or not context.record.former_owners:
+    if ids is None or context.installed.adopted_ns is None or not context.record.former_owners:
         return False
     is_repeated = header.message_id == ids.heard == ike_sa.message_id_responder - 1
     return is_repeated and is_check(data, ike_sa)

@@ -67,110 +67,110 @@ class UsedMessageIds(FailoverComponent):
 
     # Takeovers, switchovers, reclaims and restarts
 
-    def taken_over(self, case: ClientContext, redirect: Redirect, *, now_ns: int) -> None:
+    def taken_over(self, context: ClientContext, redirect: Redirect, *, now_ns: int) -> None:
         """Fill the IDs that a takeover has tried above the one that the client confirmed."""
-        case.ike_window = None
-        ids = case.watch_message_ids()
+        context.ike_window = None
+        ids = context.watch_message_ids()
         ids.position, ids.is_certain = redirect.next_message_id, True
-        if not redirect.next_message_id and (first := case.record.first_untaken) is not None:
+        if not redirect.next_message_id and (first := context.record.first_untaken) is not None:
             # The client is presumed, so its former owner's estimate remains.
             ids.position, ids.is_certain = first.message_id, False
         ids.passed, ids.redirect = ids.reported, redirect
-        ids.first_answered = case.ike_sa.message_id_responder
-        if case.in_takeover is not None and case.attempt.final is not None:
+        ids.first_answered = context.ike_sa.message_id_responder
+        if context.in_takeover is not None and context.attempt.final is not None:
             ids.position = ids.reported
-        ids.is_put_off = case.in_takeover is not None and case.attempt.is_in_crowd
-        self.begin_again(case, now_ns=now_ns)
+        ids.is_put_off = context.in_takeover is not None and context.attempt.is_in_crowd
+        self.begin_again(context, now_ns=now_ns)
 
-    def confirm(self, case: ClientContext, *, now_ns: int) -> None:
+    def confirm(self, context: ClientContext, *, now_ns: int) -> None:
         """Open a gap unless there is a repair already, so that the client gets a request from gossipsa."""
-        ids = case.watch_message_ids()
+        ids = context.watch_message_ids()
         if ids.is_in_sync:
             ids.want(ids.position + (1 if ids.is_certain else _NEAR))
-            self.begin_again(case, now_ns=now_ns)
+            self.begin_again(context, now_ns=now_ns)
         elif ids.is_put_off:
-            self.take_up(case, now_ns=now_ns)
+            self.take_up(context, now_ns=now_ns)
 
     def confirm_presumed(self, context: ClientContext, *, now_ns: int) -> None:
         """Have a presumed client confirm this gateway. Its packets alone could be replays."""
         if context.record.presumed is not None and context.state is State.OURS:
             self.confirm(context, now_ns=now_ns)
 
-    def take_up(self, case: ClientContext, *, now_ns: int) -> None:
+    def take_up(self, context: ClientContext, *, now_ns: int) -> None:
         """Start a repair that was put off."""
-        case.watch_message_ids().is_put_off = False
-        self.begin_again(case, now_ns=now_ns)
+        context.watch_message_ids().is_put_off = False
+        self.begin_again(context, now_ns=now_ns)
 
-    def suspend(self, case: ClientContext, *, now_ns: int) -> None:
+    def suspend(self, context: ClientContext, *, now_ns: int) -> None:
         """Abort the IKE daemon's request before it times out. The end of the repair repeats the rekeys."""
-        ids = case.watch_message_ids()
+        ids = context.watch_message_ids()
         ids.want(ids.end + 1)
         ids.owes_rekey = ids.is_waiting = ids.has_suspended = True
-        self.begin_again(case, now_ns=now_ns)
+        self.begin_again(context, now_ns=now_ns)
 
-    def search(self, case: ClientContext, expected: int, *, now_ns: int) -> None:
+    def search(self, context: ClientContext, expected: int, *, now_ns: int) -> None:
         """Look below the IKE daemon's unanswered request, from the last ID known to be right.
 
         That leaves the request alone, because the client's line may merely be losing it.
         """
-        ids = case.watch_message_ids()
+        ids = context.watch_message_ids()
         if not ids.is_doubted:
             ids.is_doubted = True
             ids.position = min(ids.position, expected, max(0, ids.reported - 1))
-            self.take_up(case, now_ns=now_ns)
+            self.take_up(context, now_ns=now_ns)
 
-    def reserve(self, case: ClientContext) -> None:
+    def reserve(self, context: ClientContext) -> None:
         """Skip IDs for a switchover's target, which finds them in the record's `first_untaken`."""
-        ids = case.watch_message_ids()
+        ids = context.watch_message_ids()
         if ids.end < ids.position + RESERVED:
             ids.want(ids.end + RESERVED)
-        self._skip(case, ids)
-        self._replicate(case)
+        self._skip(context, ids)
+        self._replicate(context)
 
     def reclaim(
-        self, case: ClientContext, *, first: int, count: int, was_called: bool, now_ns: int
+        self, context: ClientContext, *, first: int, count: int, was_redirected: bool, now_ns: int
     ) -> Redirect | None:
         """Skip `count` IDs, from `first` if that is higher, and fill with a redirect to this gateway."""
-        ids = case.watch_message_ids()
+        ids = context.watch_message_ids()
         # Repeated reclaims of a sleeping client must not widen the gap without end.
         start = ids.end if ids.end < ids.position + LEFT_OUT_MAX else ids.position
         ids.want(min(max(first, start) + count, ids.position + _REACH))
-        redirect = ids.redirect = self.stay_here(case, (), ids.redirect, was_called=was_called)
+        redirect = ids.redirect = self.stay_here(context, (), ids.redirect, was_redirected=was_redirected)
         ids.is_reclaim = True
-        self.begin_again(case, now_ns=now_ns)
+        self.begin_again(context, now_ns=now_ns)
         return redirect
 
-    def recover(self, case: ClientContext, *, now_ns: int) -> None:
+    def recover(self, context: ClientContext, *, now_ns: int) -> None:
         """Watch an adopted client, and reclaim it if the previous instance died during a move or a repair."""
-        ids, first = case.watch_message_ids(), case.record.first_untaken
+        ids, first = context.watch_message_ids(), context.record.first_untaken
         if first is not None and first.spis == ids.spis and first.message_id < ids.reported:
             # The record may be ahead of the IKE daemon, so skip again once that has reported.
             # mark: untaken-requests-resent
             ids.position = ids.passed = first.message_id
             ids.want(ids.reported)
-            if not case.owned.is_presumed:
-                ids.redirect, ids.is_reclaim = self.stay_here(case, (), was_called=True), True
-        elif case.record.awaits_keys and ids.position == ids.reported > ids.passed:
+            if not context.owned.is_presumed:
+                ids.redirect, ids.is_reclaim = self.stay_here(context, (), was_redirected=True), True
+        elif context.record.awaits_keys and ids.position == ids.reported > ids.passed:
             # The rekey that the previous instance requested may still be unanswered.
             # mark: awaited-rekey-recovered
             ids.position -= 1
-        self.review(case, now_ns=now_ns)
+        self.review(context, now_ns=now_ns)
 
     def stay_here(
         self,
-        case: ClientContext,
+        context: ClientContext,
         message_ids: Sequence[int],
         earlier: Redirect | None = None,
         *,
-        was_called: bool = False,
+        was_redirected: bool = False,
     ) -> Redirect | None:
         """Build a redirect to the client's current gateway address; None if it has no usable keys.
 
         Args:
-            was_called: another gateway may have redirected the client.
+            was_redirected: another gateway may have redirected the client.
         """
-        record, local, addresses = case.record, case.ike_sa.local, self._advertised_addresses
-        is_liveness_check = case.state is State.RECALLING and not was_called
+        record, local, addresses = context.record, context.ike_sa.local, self._advertised_addresses
+        is_liveness_check = context.state is State.RECLAIMING and not was_redirected
         try:
             return Redirect(
                 record.state,
@@ -181,7 +181,7 @@ class UsedMessageIds(FailoverComponent):
                 further_addresses=addresses.besides(local.address, record),
                 is_at_local=True,
                 is_service_address=addresses.is_service_address(local.address),
-                may_have_left=was_called,
+                may_have_left=was_redirected,
                 earlier=earlier,
                 paths=None if is_liveness_check else addresses.paths_from(local.address),
             )
@@ -200,122 +200,122 @@ class UsedMessageIds(FailoverComponent):
                     ids.passed = min(ids.passed, passed)
                 self.begin_again(context, now_ns=now_ns)
 
-    def skipped(self, case: ClientContext, *, is_applied: bool, now_ns: int) -> None:
+    def skipped(self, context: ClientContext, *, is_applied: bool, now_ns: int) -> None:
         """Handle the IKE daemon's answer to a skip. The next round repeats one that has failed."""
-        ids = case.window
+        ids = context.window
         if ids is None or ids.skipping is None:
             return
         message_id, ids.skipping, ids.declined_ns = ids.skipping, None, None
-        if is_applied and ids.ignored is None and ids.heard == case.ike_sa.message_id_responder:
+        if is_applied and ids.ignored is None and ids.heard == context.ike_sa.message_id_responder:
             ids.crossed = ids.heard
         if self._ike_daemon.is_hung and not is_applied:
-            self._missed.setdefault(case.client, (ids, ids.passed))
+            self._missed.setdefault(context.client, (ids, ids.passed))
         # A switchover must go on without the IKE daemon, so the record takes the skip in its place.
         if is_applied or self._ike_daemon.is_stopped:
             # mark: ike-daemon-told-of-skipped-ids
             ids.passed, ids.reported = max(ids.passed, message_id), max(ids.reported, message_id)
-            state = case.record.state.with_message_ids(
-                initiator=ids.reported, responder=case.ike_sa.message_id_responder
+            state = context.record.state.with_message_ids(
+                initiator=ids.reported, responder=context.ike_sa.message_id_responder
             )
-            self._replicator.change(case.client, state)
-            self.begin_again(case, now_ns=now_ns)
+            self._replicator.change(context.client, state)
+            self.begin_again(context, now_ns=now_ns)
         else:
-            self.review(case, now_ns=now_ns)
+            self.review(context, now_ns=now_ns)
 
-    def skip_declined(self, case: ClientContext, *, now_ns: int) -> bool:
+    def skip_declined(self, context: ClientContext, *, now_ns: int) -> bool:
         """Fill what the IKE daemon has passed, so that its IKE rekey can complete. True if it is overdue."""
-        ids = case.window
+        ids = context.window
         if ids is None or ids.skipping is None:
             return False
         ids.skipping, ids.declined_ns = None, ids.declined_ns or now_ns
-        if self.review(case, now_ns=now_ns) and may_contact(case, self._isolation, now_ns=now_ns):
-            self._fill(case, ids, _candidates(ids))
+        if self.review(context, now_ns=now_ns) and may_contact(context, self._isolation, now_ns=now_ns):
+            self._fill(context, ids, _candidates(ids))
         # A silent client that fails the IKE daemon's own rekey loses its session, as at any gateway.
         awake_ns = ids.declined_ns - _PATIENT_NS * ids.has_leapt
-        is_needed = ids.has_suspended or case.whereabouts.is_heard_since(awake_ns)
+        is_needed = ids.has_suspended or context.evidence.is_heard_since(awake_ns)
         return is_needed and now_ns - ids.declined_ns >= (_URGENT_NS if ids.has_leapt else _PATIENT_NS)
 
-    def ike_received(self, case: ClientContext, header: Header, data: bytes, *, now_ns: int) -> bool:
+    def ike_received(self, context: ClientContext, header: Header, data: bytes, *, now_ns: int) -> bool:
         """Learn the client's position from a response. True if it confirms a reclaim late."""
-        ids, position = case.window, header.message_id + 1
+        ids, position = context.window, header.message_id + 1
         if ids is None or not header.is_response:
             return False
         is_late = is_confirmed = False
         if ids.redirect is not None and ids.redirect.hear(data) and (answered := ids.redirect.answered):
             # Note each confirmation: the client may have followed another gateway between two of ours.
-            self._replicator.note_obeyed(case.client, answered)
+            self._replicator.note_confirmed(context.client, answered)
             is_confirmed = True
-            is_late, ids.is_reclaim = ids.is_reclaim and case.state is not State.RECALLING, False
+            is_late, ids.is_reclaim = ids.is_reclaim and context.state is not State.RECLAIMING, False
         is_searched = not ids.is_certain and not ids.is_in_sync
         # A fragment cannot be authenticated here, so it counts only for the IKE daemon's own request.
         is_fragment = header.next_payload == PayloadType.SKF and ids.passed < position == ids.reported
         is_news = position > ids.position - (_REACH if is_searched else 0)
-        if is_news and (is_fragment or is_authentic(data, case.ike_sa)):
+        if is_news and (is_fragment or is_authentic(data, context.ike_sa)):
             if position > ids.position:
                 ids.asked_ns = None
             ids.position, ids.is_certain, ids.since_ns = position, True, now_ns
-            self._deadlines.cancel(Due.UNTAKEN, case)
+            self._deadlines.cancel(Due.UNTAKEN, context)
             if ids.is_doubted and is_confirmed and not ids.has_suspended:
                 # The client was behind. The IKE daemon may have sent its ignored request for the last time.
                 # mark: ignored-request-aborted
-                self.suspend(case, now_ns=now_ns)
-            elif self.review(case, now_ns=now_ns) and position < ids.passed:
+                self.suspend(context, now_ns=now_ns)
+            elif self.review(context, now_ns=now_ns) and position < ids.passed:
                 # The client has dropped the next request if that overtook this one.
-                self._fill(case, ids, (position,))
+                self._fill(context, ids, (position,))
         return is_late
 
     # The repair
 
-    def review(self, case: ClientContext, *, now_ns: int) -> bool:
+    def review(self, context: ClientContext, *, now_ns: int) -> bool:
         """Start or end the repair after a change. Returns True while it runs."""
-        ids = case.window
-        self._replicate(case)
+        ids = context.window
+        self._replicate(context)
         if ids is not None and ids.is_put_off:
-            if _can_wait(case, ids):
+            if _can_wait(context, ids):
                 return False
             ids.is_put_off = False
         if ids is not None and not ids.is_in_sync:
             ids.asked_ns = ids.asked_ns or now_ns
-            if not self._deadlines.has(Due.UNTAKEN, case):
+            if not self._deadlines.has(Due.UNTAKEN, context):
                 ids.since_ns, ids.rounds, ids.searches = now_ns, 0, 0
-                self._deadlines.set(Due.UNTAKEN, case, now_ns + _SECOND_NS)
+                self._deadlines.set(Due.UNTAKEN, context, now_ns + _SECOND_NS)
             return True
-        self._deadlines.cancel(Due.UNTAKEN, case)
+        self._deadlines.cancel(Due.UNTAKEN, context)
         if ids is not None:
             if ids.has_leapt or ids.owes_rekey:
-                state = case.record.state
-                if ids.is_waiting and not (case.installed.unusable or state.is_bare or state.lacks_keys):
-                    self._deadlines.set(Due.WOKEN, case, now_ns + WAKING_NS)
+                state = context.record.state
+                if ids.is_waiting and not (context.installed.unusable or state.is_bare or state.lacks_keys):
+                    self._deadlines.set(Due.WOKEN, context, now_ns + WAKING_NS)
                 elif until_ns := self.repeat_rekeys(
-                    case, (key.outbound_spi for key in case.record.keys), now_ns=now_ns
+                    context, (key.outbound_spi for key in context.record.keys), now_ns=now_ns
                 ):
-                    self._deadlines.set(Due.WOKEN, case, until_ns)
-            if not case.owned.is_presumed:
+                    self._deadlines.set(Due.WOKEN, context, until_ns)
+            if not context.owned.is_presumed:
                 # A client that echoes no cookie confirms only with its second response to one redirect.
                 ids.redirect = None
             ids.is_reclaim = ids.has_leapt = ids.is_waiting = ids.owes_rekey = ids.has_suspended = False
             ids.has_unknown_spi, ids.is_doubted, ids.asked_ns = False, False, None
         return False
 
-    def begin_again(self, case: ClientContext, *, now_ns: int) -> None:
+    def begin_again(self, context: ClientContext, *, now_ns: int) -> None:
         """Send at once and restart the retransmissions, because there are new IDs or a new address."""
-        self._deadlines.cancel(Due.UNTAKEN, case)
-        if self.review(case, now_ns=now_ns):
-            self.send(case, now_ns)
+        self._deadlines.cancel(Due.UNTAKEN, context)
+        if self.review(context, now_ns=now_ns):
+            self.send(context, now_ns)
 
-    def send(self, case: ClientContext, now_ns: int) -> None:
+    def send(self, context: ClientContext, now_ns: int) -> None:
         """Run one round, and schedule the next. A silent client is retried unless it is presumed."""
-        ids = case.window
+        ids = context.window
         if ids is None or ids.is_in_sync or ids.is_put_off:
             return
-        if not may_contact(case, self._isolation, now_ns=now_ns):
+        if not may_contact(context, self._isolation, now_ns=now_ns):
             ids.since_ns = now_ns
-            self._deadlines.set(Due.UNTAKEN, case, now_ns + _SECOND_NS)
+            self._deadlines.set(Due.UNTAKEN, context, now_ns + _SECOND_NS)
             return
-        self._skip(case, ids)
-        if ids.skipping is None and self._fill(case, ids, _candidates(ids)) and ids.rounds:
+        self._skip(context, ids)
+        if ids.skipping is None and self._fill(context, ids, _candidates(ids)) and ids.rounds:
             ids.searches += 1
-        if case.owned.is_presumed and not ids.has_unknown_spi and self._has_only_path_tests(case, ids):
+        if context.owned.is_presumed and not ids.has_unknown_spi and self._has_only_path_tests(context, ids):
             # The client owes no response. A leap would have it rekeyed in the moment in which it wakes up.
             ids.since_ns = now_ns
         waits_ns = self._settings.redirect_retransmit_ns
@@ -323,50 +323,56 @@ class UsedMessageIds(FailoverComponent):
         ids.rounds += 1
         ids.is_waiting |= wait_ns > RECENT_NS
         is_needed = (
-            case.is_asked or case.installed.unusable or case.whereabouts.is_heard_since(now_ns - wait_ns)
+            context.is_asked
+            or context.installed.unusable
+            or context.evidence.is_heard_since(now_ns - wait_ns)
         )
-        if case.owned.is_presumed and ids.rounds > len(waits_ns) and not is_needed:
+        if context.owned.is_presumed and ids.rounds > len(waits_ns) and not is_needed:
             # The client's next packet, or the IKE daemon's next request, starts new rounds.
-            self._deadlines.cancel(Due.UNTAKEN, case)
+            self._deadlines.cancel(Due.UNTAKEN, context)
             return
-        self._deadlines.set(Due.UNTAKEN, case, now_ns + wait_ns)
+        self._deadlines.set(Due.UNTAKEN, context, now_ns + wait_ns)
 
-    def leap(self, case: ClientContext, *, now_ns: int) -> None:
+    def leap(self, context: ClientContext, *, now_ns: int) -> None:
         """Skip further IDs if the client, which is known to use this gateway, is overdue with a response."""
-        ids = case.window
-        if ids is None or ids.is_in_sync or case.is_contested or ids.passed < ids.wanted:
+        ids = context.window
+        if ids is None or ids.is_in_sync or context.is_contested or ids.passed < ids.wanted:
             return
-        is_urgent = case.record.awaits_keys or case.installed.unusable or case.has_question or ids.is_reclaim
-        is_urgent = is_urgent or case.owned.is_presumed
+        is_urgent = (
+            context.record.awaits_keys or context.installed.unusable or context.has_question or ids.is_reclaim
+        )
+        is_urgent = is_urgent or context.owned.is_presumed
         if not is_urgent and _only_daemon_asks(ids) and now_ns < (ids.asked_ns or 0) + _LAST_SENT_NS:
             return
         is_overdue = now_ns - ids.since_ns >= (_URGENT_NS if is_urgent or ids.has_leapt else _PATIENT_NS)
         gap = max(0, ids.end - ids.position)
-        if is_overdue and gap < _REACH and case.state in (State.OURS, State.RECALLING):
+        if is_overdue and gap < _REACH and context.state in (State.OURS, State.RECLAIMING):
             # mark: leap
             ids.want(ids.position + min(gap + max(gap, LEFT_OUT_MAX), _REACH))
             ids.has_leapt = True
-            self._skip(case, ids)
+            self._skip(context, ids)
 
-    def repeat_rekeys(self, case: ClientContext, outbound_spis: Iterable[int], *, now_ns: int) -> int | None:
+    def repeat_rekeys(
+        self, context: ClientContext, outbound_spis: Iterable[int], *, now_ns: int
+    ) -> int | None:
         """Wake the IKE daemon. Given a message ID, it postpones its requests until it gets another one.
 
         Returns when to try again, if the rekeys have to wait.
         """
-        state, wait = case.record.state, None
+        state, wait = context.record.state, None
         if state.is_bare or state.lacks_keys:
-            # The client was found without a record, and the postponed rekeys reveal its CHILD_SAs.
+            # The client was adopted without a record, and the postponed rekeys reveal its CHILD_SAs.
             # mark: postponed-rekey-repeated
-            wait = self._rekeying.unknown_children(case, now_ns=now_ns)
+            wait = self._rekeying.unknown_children(context, now_ns=now_ns)
         if spis := tuple(outbound_spis):
-            wait = self._rekeying.children(case, spis, Need.EXTRA, now_ns=now_ns)
+            wait = self._rekeying.children(context, spis, Need.EXTRA, now_ns=now_ns)
         return None if wait is None else wait.until_ns
 
-    def rekey_after_request(self, case: ClientContext, *, now_ns: int) -> None:
+    def rekey_after_request(self, context: ClientContext, *, now_ns: int) -> None:
         """Repeat the rekeys that a corrected message ID has postponed, once the client has its response."""
-        spis = () if case.whereabouts.keeps_keys else self._replicator.keys_to_replace(case.record)
-        if until_ns := self.repeat_rekeys(case, spis, now_ns=now_ns):
-            self._deadlines.set(Due.CORRECTED, case, until_ns)
+        spis = () if context.evidence.keeps_keys else self._replicator.keys_to_replace(context.record)
+        if until_ns := self.repeat_rekeys(context, spis, now_ns=now_ns):
+            self._deadlines.set(Due.CORRECTED, context, until_ns)
 
     def _rekey_corrected(self, context: ClientContext, now_ns: int) -> None:
         if context.is_ours:
@@ -382,12 +388,12 @@ class UsedMessageIds(FailoverComponent):
             return
         second = now_ns // _SECOND_NS
         self._second, self._rounds = second, self._rounds + 1 if second == self._second else 1
-        if self._rounds > _ROUNDS_A_SECOND and context.state is not State.RECALLING:
+        if self._rounds > _ROUNDS_A_SECOND and context.state is not State.RECLAIMING:
             self._deadlines.set(Due.UNTAKEN, context, now_ns + self._rounds * _SECOND_NS // _ROUNDS_A_SECOND)
             return
         # A silent client may be dead, or a rival's. A reclaim or an unknown SPI justifies one leap.
         has_cause = (ids.is_reclaim or ids.has_unknown_spi) and not ids.has_leapt
-        if has_cause or context.whereabouts.is_heard_since(now_ns - RECENT_NS):
+        if has_cause or context.evidence.is_heard_since(now_ns - RECENT_NS):
             self.leap(context, now_ns=now_ns)
         self.send(context, now_ns)
 
@@ -424,7 +430,7 @@ class UsedMessageIds(FailoverComponent):
             # mark: reclaim-follows-client
             redirect.remote = context.remote
             # mark: reclaim-sends-path-probes
-            tests = None if self._needs_no_path_test(context) else redirect.way_tests()
+            tests = None if self._needs_no_path_test(context) else redirect.path_tests()
             for effect in redirect.as_effects(map(redirect.request, message_ids) if tests is None else tests):
                 self._outbox.do(effect)
             return tests is None

@@ -37,7 +37,7 @@ from gossipsa.core.model.failover_messages import AnnounceOwnership, Ownership
 from gossipsa.core.model.presumption import digest_of
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import PutRecords, RecordCopy
-from gossipsa.core.model.sent_request import SentRequest, obeyed_later
+from gossipsa.core.model.sent_request import SentRequest, confirmed_later
 from gossipsa.identifiers import ClientId, Epoch, GatewayName
 from gossipsa.ikev2.authenticity import is_recent_request
 from gossipsa.ikev2.header import Header
@@ -62,37 +62,37 @@ class ResolvedOwner(Enum):
     CONNECTED_TWICE = "the client has two connections; this one is silent, and the rival's may be too"
 
 
-def resolve_owner(case: ClientContext, rival: Rival, *, now_ns: int) -> ResolvedOwner:
+def resolve_owner(context: ClientContext, rival: Rival, *, now_ns: int) -> ResolvedOwner:
     """Decide who keeps an owned client that a rival owns under a higher epoch.
 
     The tests are, in order: this gateway's consent to a switchover, the redirect that the client confirmed
     last, recent traffic, and the epoch.
     """
     # The consent does not cover a new connection that the client has made to the target.
-    if case.state in AT_TARGET and case.handover.target == rival.holder and rival.connection is None:
+    if context.state in AT_TARGET and context.move.target == rival.instance and rival.connection is None:
         return ResolvedOwner.TARGETS
-    expected = SentRequest(spis=case.ike_sa.spis, message_id=case.ike_sa.message_id_responder)
-    if case.whereabouts.rekey == expected:
+    expected = SentRequest(spis=context.ike_sa.spis, message_id=context.ike_sa.message_id_responder)
+    if context.evidence.rekey == expected:
         # The IKE daemon has yet to report its response, and may have the only copy of a new IKE_SA.
         return ResolvedOwner.CONTESTED
-    rival_is_later = obeyed_later(rival.obeyed, case.record.obeyed)
+    rival_is_later = confirmed_later(rival.last_confirmed, context.record.last_confirmed)
     if rival_is_later is not None:
         return ResolvedOwner.THEIRS if rival_is_later else ResolvedOwner.OURS
-    is_heard = _has_recent_traffic(case, now_ns)
+    is_heard = _has_recent_traffic(context, now_ns)
     other = rival.connection if not rival.is_same else None
-    if is_heard and other is not None and case.whereabouts.heard_beside == other.client:
+    if is_heard and other is not None and context.evidence.heard_beside == other.client:
         return ResolvedOwner.BOTH
     # With one IKE_SA under two client IDs, each gateway is told that the other has the higher epoch. Both
     # would yield without a contest.
-    if is_heard or case.is_contested or rival.is_same:
+    if is_heard or context.is_contested or rival.is_same:
         return ResolvedOwner.CONTESTED
-    return ResolvedOwner.UNHEARD if _has_one_ike_sa(case, rival) else ResolvedOwner.CONNECTED_TWICE
+    return ResolvedOwner.UNHEARD if _has_one_ike_sa(context, rival) else ResolvedOwner.CONNECTED_TWICE
 
 
-def note_rekey(case: ClientContext, header: Header, data: bytes) -> None:
+def note_rekey(context: ClientContext, header: Header, data: bytes) -> None:
     """Note an owned client's request if it may be a rekey."""
-    if header.exchange == ExchangeType.CREATE_CHILD_SA and is_recent_request(header, data, case.ike_sa):
-        case.whereabouts.rekey = SentRequest(spis=case.ike_sa.spis, message_id=header.message_id)
+    if header.exchange == ExchangeType.CREATE_CHILD_SA and is_recent_request(header, data, context.ike_sa):
+        context.evidence.rekey = SentRequest(spis=context.ike_sa.spis, message_id=header.message_id)
 
 
 class Conflicts(FailoverComponent):
@@ -107,37 +107,37 @@ class Conflicts(FailoverComponent):
         self._removals = removals
         self._deadlines.on(Due.CONTEST, self._yield_silent)
 
-    def meet(self, case: ClientContext, rival: Rival, *, now_ns: int) -> bool:
+    def meet(self, context: ClientContext, rival: Rival, *, now_ns: int) -> bool:
         """Handle a rival that owns one of this gateway's clients under a higher epoch.
 
         Returns:
             True if this gateway yielded. False if it keeps the client, or the outcome is still open.
         """
-        match self._resolve_presumed(case, rival) or resolve_owner(case, rival, now_ns=now_ns):
+        match self._resolve_presumed(context, rival) or resolve_owner(context, rival, now_ns=now_ns):
             case ResolvedOwner.TARGETS:
-                case.handover.switchover.left = (case.record, rival)
+                context.move.switchover.left = (context.record, rival)
                 # Until the target serves the client, it can be reclaimed if the target dies. An owner that
                 # stays in service does not wait, because it must accept the target's copy.
-                if case.handover.switchover.serves or not self._peers.is_draining(self._me.gateway):
-                    self._contexts.fire(case, Event.TAKEN, now_ns=now_ns)
+                if context.move.switchover.serves or not self._peers.is_draining(self._me.gateway):
+                    self._contexts.fire(context, Event.TAKEN, now_ns=now_ns)
             case ResolvedOwner.OURS:
-                self.overtake(case, rival, now_ns=now_ns)
+                self.overtake(context, rival, now_ns=now_ns)
             case ResolvedOwner.THEIRS:
-                self.give_up(case, rival, now_ns=now_ns, is_certain=True)
+                self.give_up(context, rival, now_ns=now_ns, is_certain=True)
             case ResolvedOwner.UNHEARD:
-                self.give_up(case, rival, now_ns=now_ns)
+                self.give_up(context, rival, now_ns=now_ns)
             case ResolvedOwner.CONNECTED_TWICE:
-                case.whereabouts.heard_beside = None
-                if not _is_undecided(case, rival):
-                    self._queue_liveness_check(case, rival)
+                context.evidence.heard_beside = None
+                if not _is_undecided(context, rival):
+                    self._queue_liveness_check(context, rival)
             case ResolvedOwner.CONTESTED:
-                self._contest(case, rival, now_ns)
-        return not case.is_ours
+                self._contest(context, rival, now_ns)
+        return not context.is_ours
 
     def _resolve_presumed(self, context: ClientContext, rival: Rival) -> ResolvedOwner | None:
         """Apply rule R14 to a rival that has copied this gateway's record, or an older one."""
         ours, source = context.record, rival.presumed
-        if source is None or obeyed_later(rival.obeyed, ours.obeyed):
+        if source is None or confirmed_later(rival.last_confirmed, ours.last_confirmed):
             return None
         if ours.presumed is not None:
             return ResolvedOwner.OURS if rival.connection is None and ours.has_newer_keys(source) else None
@@ -153,52 +153,58 @@ class Conflicts(FailoverComponent):
             return ResolvedOwner.OURS
         return ResolvedOwner.THEIRS
 
-    def hear(self, case: ClientContext, *, now_ns: int) -> None:
+    def hear(self, context: ClientContext, *, now_ns: int) -> None:
         """Record authentic ESP or IKE from an owned client. Traffic sent during a contest wins it."""
-        case.whereabouts.hear(now_ns)
+        context.evidence.hear(now_ns)
         self._isolation.client_heard(now_ns=now_ns)
-        self._notifications.client_heard(case, now_ns)
-        contest = case.whereabouts.contest
+        self._notifications.client_heard(context, now_ns)
+        contest = context.evidence.contest
         if contest is not None and now_ns - contest.since_ns >= FRESH_NS:
-            self.overtake(case, contest.rival, now_ns=now_ns)
-        self.end_undecided(case, now_ns=now_ns)
+            self.overtake(context, contest.rival, now_ns=now_ns)
+        self.end_undecided(context, now_ns=now_ns)
 
-    def leave_undecided(self, case: ClientContext, rival: Rival) -> None:
+    def leave_undecided(self, context: ClientContext, rival: Rival) -> None:
         """Keep a silent client in spite of an unproven rival, and have that rival check its connection."""
-        case.whereabouts.undecided = rival
-        self._announce_under_rival_id(case, rival, is_unproven=True)
+        context.evidence.undecided = rival
+        self._announce_under_rival_id(context, rival, is_unproven=True)
 
-    def end_undecided(self, case: ClientContext, *, now_ns: int) -> None:
+    def end_undecided(self, context: ClientContext, *, now_ns: int) -> None:
         """Keep a client that has woken up here, if a rival still has its other connection."""
-        rival, case.whereabouts.undecided = case.whereabouts.undecided, None
+        rival, context.evidence.undecided = context.evidence.undecided, None
         if rival is not None:
             # mark: woken-client-decides
-            self.overtake(case, rival, now_ns=now_ns)
+            self.overtake(context, rival, now_ns=now_ns)
 
-    def prove(self, case: ClientContext, rival: Rival, *, now_ns: int) -> None:
+    def prove(self, context: ClientContext, rival: Rival, *, now_ns: int) -> None:
         """Answer an unproven rival, if the connection here is known to be newer or in use."""
-        evidence, found_ns = case.whereabouts, case.installed.found_ns
+        evidence, adopted_ns = context.evidence, context.installed.adopted_ns
         # The first counters after an adoption show packets of any age.
-        since_ns = now_ns - RECENT_NS if found_ns is None else max(now_ns - RECENT_NS, found_ns + FRESH_NS)
+        since_ns = (
+            now_ns - RECENT_NS if adopted_ns is None else max(now_ns - RECENT_NS, adopted_ns + FRESH_NS)
+        )
         is_newer = rival.connection is not None and rival.connection.client in evidence.older
         if is_newer or evidence.is_heard_since(since_ns):
-            self._announce_under_rival_id(case, rival)
+            self._announce_under_rival_id(context, rival)
 
-    def hear_claim(self, case: ClientContext, rival: Rival, *, now_ns: int) -> None:
+    def hear_claim(self, context: ClientContext, rival: Rival, *, now_ns: int) -> None:
         """Answer a claim for an owned client with an ownership announcement.
 
         If the client has sent traffic recently, first raise the epoch above the claim's. That is not done
         during a contest: the client may have moved since to the other owner, which may have died.
         """
         # mark: owner-keeps-heard-client
-        if rival.epoch > case.record.epoch and _has_recent_traffic(case, now_ns) and not case.is_contested:
-            self.overtake(case, rival, now_ns=now_ns)
-        self._announcer.tell(rival.gateway, case.client)
+        if (
+            rival.epoch > context.record.epoch
+            and _has_recent_traffic(context, now_ns)
+            and not context.is_contested
+        ):
+            self.overtake(context, rival, now_ns=now_ns)
+        self._announcer.tell(rival.gateway, context.client)
 
     def rival_yielded(self, client: ClientId, gateway: GatewayName, *, now_ns: int) -> None:
         """End a contest because the rival has given the client up, and resume the postponed rekey."""
         context = self._contexts.ours(client)
-        contest = context.whereabouts.contest if context is not None else None
+        contest = context.evidence.contest if context is not None else None
         # mark: rekey-after-rival-yields
         if context is not None and contest is not None and contest.rival.gateway == gateway:
             # mark: rival-yields
@@ -206,7 +212,7 @@ class Conflicts(FailoverComponent):
             self._rekeys.replace_keys(context, now_ns=now_ns)
 
     def overtake(
-        self, case: ClientContext, rival: Rival, *, last_redirect: SentRequest | None = None, now_ns: int
+        self, context: ClientContext, rival: Rival, *, last_redirect: SentRequest | None = None, now_ns: int
     ) -> None:
         """Keep the client: raise the epoch above the rival's, announce that, and schedule a rekey.
 
@@ -216,13 +222,13 @@ class Conflicts(FailoverComponent):
         Args:
             last_redirect: the redirect that the client has just confirmed, if that decided the conflict.
         """
-        record, case.whereabouts.moved_exactly_ns = case.record, None
+        record, context.evidence.moved_exactly_ns = context.record, None
         if last_redirect is not None:
             record = msgspec.structs.replace(record, last_redirect=last_redirect)
-        contest = case.whereabouts.contest
-        self._end_contest(case)
+        contest = context.evidence.contest
+        self._end_contest(context)
         counter = max(record.epoch.counter, rival.epoch.counter)
-        former = (rival.gateway, *case.owned.former, *(holder.gateway for holder in record.replicas))
+        former = (rival.gateway, *context.owned.former, *(replica.gateway for replica in record.replicas))
         # Record the rival as a former owner. It may have taken the client over and die before it learns the
         # outcome, and then its next instance must be told what to clean up.
         lost = record.succeeded_by(rival.gateway, rival.epoch)
@@ -230,16 +236,16 @@ class Conflicts(FailoverComponent):
             lost.succeeded_by(self._me.gateway, Epoch.above(counter, self._me.boot)), former=former
         )
         # Update the route's generation, because the rival's route may outlive the rival.
-        self._outbox.do(route_of(case.record))
+        self._outbox.do(route_of(context.record))
         self._outbox.report("owner-asserted", client=record.client, gateway=rival.gateway)
         if contest is not None and contest.rival.gateway != rival.gateway:
             # This also ended a contest with a third gateway. If that one uses the same client ID, it loses to
             # the new epoch or conflicts again. Under another ID it would never learn the outcome.
             # mark: rival-told-under-its-id
-            self._announce_under_rival_id(case, contest.rival)
+            self._announce_under_rival_id(context, contest.rival)
         if rival.connection is not None:
-            self._announce_under_rival_id(case, rival)
-        elif all(holder.gateway != rival.gateway for holder in case.owned.copies):
+            self._announce_under_rival_id(context, rival)
+        elif all(replica.gateway != rival.gateway for replica in context.owned.copies):
             # The rival may be sending to the client, so announce now, without waiting for new copies.
             self._announcer.tell(rival.gateway, record.client)
         self._rekeys.schedule(record.client, now_ns=now_ns)
@@ -251,12 +257,12 @@ class Conflicts(FailoverComponent):
         if rival.connection is None:
             return
         if not rival.is_same:
-            context.whereabouts.heard_beside = rival.connection.client
+            context.evidence.heard_beside = rival.connection.client
         ownership = Ownership.under_another_id(rival.connection, context.record, is_unproven=is_unproven)
         self._outbox.send(rival.gateway, AnnounceOwnership(ownerships=(ownership,)))
 
     def give_up(
-        self, case: ClientContext, successor: Rival, *, is_certain: bool = False, now_ns: int
+        self, context: ClientContext, successor: Rival, *, is_certain: bool = False, now_ns: int
     ) -> None:
         """Yield the client to `successor`: remove its SAs, and send the client no DELETE (rule R5).
 
@@ -265,32 +271,32 @@ class Conflicts(FailoverComponent):
                 to reclaim it, because an idle client may still point to this gateway.
         """
         # A request from this gateway that is still in flight could also bring the client back here.
-        if not is_certain or case.record.first_untaken is not None:
-            self._notices.leave_to(case.record, successor.gateway, successor.connection)
-        self._pass_last_record(case, successor)
-        if case.state is State.ACTIVATING:
+        if not is_certain or context.record.first_untaken is not None:
+            self._notices.leave_to(context.record, successor.gateway, successor.connection)
+        self._pass_last_record(context, successor)
+        if context.state is State.ACTIVATING:
             # The takeover is still running, and removes its own SAs.
-            self._report_yielded(case)
-            case.attempt.over = True
-            self._contexts.fire(case, Event.SUPERSEDED, now_ns=now_ns)
+            self._report_yielded(context)
+            context.attempt.over = True
+            self._contexts.fire(context, Event.SUPERSEDED, now_ns=now_ns)
         else:
-            self._removals.take_out(case, self.disown(case, successor, now_ns=now_ns), successor)
+            self._removals.take_out(context, self.disown(context, successor, now_ns=now_ns), successor)
 
     def _pass_last_record(self, context: ClientContext, successor: Rival) -> None:
         """Send a last record, without lanes, if the successor may lack its ESP SAs (late_rekeys.py)."""
         owned, record = context.owned, context.record
         if successor.connection is not None or successor.epoch <= record.epoch:
             return
-        copy = owned.copies.get(successor.holder)
+        copy = owned.copies.get(successor.instance)
         is_missed = owned.esp_changed > (copy.acknowledged if copy is not None else 0)
         if is_missed and self._advertised_addresses.is_service_address(context.ike_sa.local.address):
-            last = msgspec.structs.replace(record, replicas=(successor.holder,))
+            last = msgspec.structs.replace(record, replicas=(successor.instance,))
             self._outbox.send(successor.gateway, PutRecords(copies=(RecordCopy(record=last),)))
 
-    def disown(self, case: ClientContext, successor: Rival, *, now_ns: int) -> ClientRecord:
+    def disown(self, context: ClientContext, successor: Rival, *, now_ns: int) -> ClientRecord:
         """Cede ownership to `successor`, and return the last record. The caller removes the SAs."""
-        self._report_yielded(case)
-        return self._contexts.disown(case, successor=successor.gateway, now_ns=now_ns)
+        self._report_yielded(context)
+        return self._contexts.disown(context, successor=successor.gateway, now_ns=now_ns)
 
     def _report_yielded(self, context: ClientContext) -> None:
         self._outbox.report("client-yielded", client=context.client)
@@ -298,27 +304,27 @@ class Conflicts(FailoverComponent):
 
     def _contest(self, context: ClientContext, rival: Rival, now_ns: int) -> None:
         """Start a contest, or update a running one with a rival of a higher epoch."""
-        contest = context.whereabouts.contest
+        contest = context.evidence.contest
         if contest is None:
             self._outbox.report("owner-contested", client=context.client, gateway=rival.gateway)
             # Postpone the rekey. The client would answer it whichever gateway it uses, and the response would
             # be mistaken for evidence that the client is here.
             self._rekeys.cancel(context.client)
-            context.whereabouts.contest_with(rival, now_ns)
+            context.evidence.contest_with(rival, now_ns)
             # mark: only-one-gateway-yields
             yields_second = rival.is_same and self._me.gateway > rival.gateway
             self._deadlines.set(
                 Due.CONTEST, context, now_ns + PATIENCE_NS + (FRESH_NS if yields_second else 0)
             )
         elif rival.outranks(contest.rival):
-            context.whereabouts.contest_with(rival, contest.since_ns)
+            context.evidence.contest_with(rival, contest.since_ns)
 
     def _yield_silent(self, context: ClientContext, now_ns: int) -> None:
         """End a contest that timed out: yield, or check the client first if the rival has another IKE_SA."""
-        contest = context.whereabouts.contest
+        contest = context.evidence.contest
         if contest is None:
             return
-        context.whereabouts.end_contest_in_silence()
+        context.evidence.end_contest_in_silence()
         if _has_one_ike_sa(context, contest.rival):
             self.give_up(context, contest.rival, now_ns=now_ns)
         else:
@@ -326,13 +332,13 @@ class Conflicts(FailoverComponent):
 
     def _queue_liveness_check(self, context: ClientContext, rival: Rival) -> None:
         """Queue a liveness check of the client, sent once no takeover is running (rule J3)."""
-        if rival.outranks(context.whereabouts.to_ask):
-            context.whereabouts.to_ask = rival
+        if rival.outranks(context.evidence.to_ask):
+            context.evidence.to_ask = rival
         self._contexts.note_changed(context)
 
     def _end_contest(self, context: ClientContext) -> None:
         """End the contest, if there is one, and cancel its timeout."""
-        context.whereabouts.contest = None
+        context.evidence.contest = None
         self._deadlines.cancel(Due.CONTEST, context)
 
 
@@ -346,7 +352,7 @@ def _has_one_ike_sa(context: ClientContext, rival: Rival) -> bool:
     """
     if rival.connection is not None and not rival.is_same:
         return False
-    theirs = rival.obeyed.spis if rival.obeyed is not None else context.ike_sa.spis
+    theirs = rival.last_confirmed.spis if rival.last_confirmed is not None else context.ike_sa.spis
     initiators = {each.spis.initiator for each in context.record.state.ike_sas}
     # mark: confirmed-updates-compared
     return theirs == context.ike_sa.spis or theirs.initiator not in initiators
@@ -354,12 +360,12 @@ def _has_one_ike_sa(context: ClientContext, rival: Rival) -> bool:
 
 def _is_undecided(context: ClientContext, rival: Rival) -> bool:
     """True if the client has already left a liveness check for this unproven rival unanswered."""
-    known = context.whereabouts.undecided
+    known = context.evidence.undecided
     if known is None or known.connection is None or rival.connection is None or not rival.is_unproven:
         return False
-    return (known.holder, known.connection.client) == (rival.holder, rival.connection.client)
+    return (known.instance, known.connection.client) == (rival.instance, rival.connection.client)
 
 
 def _has_recent_traffic(context: ClientContext, now_ns: int) -> bool:
-    heard_ns = context.whereabouts.heard_ns
+    heard_ns = context.evidence.heard_ns
     return heard_ns is not None and now_ns - heard_ns <= RECENT_NS

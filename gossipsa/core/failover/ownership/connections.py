@@ -52,7 +52,7 @@ def has_spoken(before: ClientState, after: ClientState) -> bool:
 def _is_new(record: ClientRecord) -> bool:
     """True if the connection has just been established, as far as its record shows."""
     is_unused = not record.counters and record.first_untaken is None
-    return is_unused and record.epoch.counter == 1 and record.found_ike_sa is None
+    return is_unused and record.epoch.counter == 1 and record.adopted_ike_sa is None
 
 
 def _is_later_state(state: ClientState, other: ClientState) -> bool:
@@ -89,29 +89,30 @@ class Connections(FailoverComponent):
             ):
                 yield context
 
-    def look_at_peer(self, case: ClientContext, *, now_ns: int) -> None:
+    def look_at_peer(self, context: ClientContext, *, now_ns: int) -> None:
         """Check a new or changed owned client against the stored copies of the same peer (rule J4)."""
-        self._note_networks(case.record)
-        others = self._store.predecessors(case.record)
-        sharing = (each for at in case.record.virtual_addresses for each in self._store.of_address(at))
+        self._note_networks(context.record)
+        others = self._store.predecessors(context.record)
+        sharing = (each for at in context.record.virtual_addresses for each in self._store.of_address(at))
         for rival in (*others, *sharing):
             self._notifications.copy_changed(rival.client)
-        self.route_generations.supersede(case, () if case.owned.is_presumed else others, now_ns=now_ns)
+        self.route_generations.supersede(context, () if context.owned.is_presumed else others, now_ns=now_ns)
         if not others:
             return
-        self._note_other_connections(case, self._rivals_of(case.record))
+        self._note_other_connections(context, self._rivals_of(context.record))
         for other in others:
             if (takeover := self._contexts.detach(other.client)) is not None:
-                self._takeovers.call_quietly(takeover, now_ns=now_ns)
-        if case.installed.found_ns is None and not case.owned.is_presumed:
+                self._takeovers.redirect_quietly(takeover, now_ns=now_ns)
+        if context.installed.adopted_ns is None and not context.owned.is_presumed:
             # The client has just connected or answered a redirect.
-            self.spoke(case, is_new=True, now_ns=now_ns)
+            self.spoke(context, is_new=True, now_ns=now_ns)
             return
         for other in others:
-            if other.state.shares_ike_sa(case.record.state) and self._has_living_owner(other):
-                # The copy arrived before the client was adopted, so `kept` could not see the duplicate.
-                # mark: found-client-claimed
-                self._announce_replacement(other, case.record)
+            if other.state.shares_ike_sa(context.record.state) and self._has_living_owner(other):
+                # The copy arrived before the client was adopted, so `copy_stored` could not see the
+                # duplicate.
+                # mark: adopted-client-claimed
+                self._announce_replacement(other, context.record)
 
     def end_twin(self, record: ClientRecord, *, now_ns: int) -> list[ClientContext]:
         """Drop a copy that has an owned client's IKE_SA under another ID, and return the matching clients."""
@@ -129,37 +130,39 @@ class Connections(FailoverComponent):
         if now_ns < self._checked_ns + _INTERVAL_NS:
             return
         self._checked_ns = now_ns
-        for client, since_ns in self._takeovers.called_quietly():
+        for client, since_ns in self._takeovers.redirected_quietly():
             record = self._store.get(client)
             # mark: several-records-checked
             if record is None or self._had_several(record):
                 continue
             for context in self.served_here(record):
-                is_heard = context.whereabouts.is_heard_since(since_ns + FRESH_NS)
+                is_heard = context.evidence.is_heard_since(since_ns + FRESH_NS)
                 # mark: old-connection-forgotten
-                if is_heard and record.client not in context.whereabouts.beside:
+                if is_heard and record.client not in context.evidence.beside:
                     self._drop_replaced(record, context.record, now_ns)
                     break
 
-    def spoke(self, case: ClientContext, *, is_new: bool = False, now_ns: int) -> None:
+    def spoke(self, context: ClientContext, *, is_new: bool = False, now_ns: int) -> None:
         """Drop the copies that an owned client has replaced, now that it has sent an IKE message.
 
         Args:
             is_new: True if the connection is new to this gateway. Live owners of the peer's other connections
                 may not know of it, and are notified.
         """
-        for old in self._rivals_of(case.record, self._replicator.index.peer_keys_of(case.client)):
-            if old.client in case.whereabouts.beside:
+        for old in self._rivals_of(context.record, self._replicator.index.peer_keys_of(context.client)):
+            if old.client in context.evidence.beside:
                 continue
             if self._has_living_owner(old):
                 if is_new:
                     # That owner decides by the client's traffic (conflict.py).
-                    is_found = case.record.found_ike_sa is not None and case.whereabouts.heard_ns is None
-                    self._announce_replacement(old, case.record, is_unproven=is_found)
-            elif self._is_replaced_by(old, case.record):
-                self._drop_replaced(old, case.record, now_ns)
+                    is_adopted = (
+                        context.record.adopted_ike_sa is not None and context.evidence.heard_ns is None
+                    )
+                    self._announce_replacement(old, context.record, is_unproven=is_adopted)
+            elif self._is_replaced_by(old, context.record):
+                self._drop_replaced(old, context.record, now_ns)
 
-    def kept(self, record: ClientRecord, *, known: PackedRecord | None, now_ns: int) -> None:
+    def copy_stored(self, record: ClientRecord, *, known: PackedRecord | None, now_ns: int) -> None:
         """Check a newly stored copy against the same peer's owned clients and other copies.
 
         Args:
@@ -172,7 +175,7 @@ class Connections(FailoverComponent):
         for context in tuple(self.served_here(record)):
             # mark: same-connection-two-ids
             is_same = record.state.shares_ike_sa(context.record.state)
-            if record.client in context.whereabouts.older and not is_same:
+            if record.client in context.evidence.older and not is_same:
                 if known is None or known.epoch != record.epoch:
                     # The owner has restarted or changed, and may have missed the earlier announcement.
                     self._announce_replacement(record, context.record)
@@ -183,7 +186,7 @@ class Connections(FailoverComponent):
                 rival = Rival(
                     record.owner,
                     record.epoch,
-                    record.obeyed,
+                    record.last_confirmed,
                     RecordVersion.of(record),
                     is_same,
                     record.presumed,
@@ -211,8 +214,8 @@ class Connections(FailoverComponent):
         for old in predecessors:
             if old.owner == record.owner and not self._is_lost_by_owner(old, record):
                 # One IKE daemon has both connections, and handles duplicates itself.
-                if self._is_found_again(old, record):
-                    # mark: copy-of-found-client-dropped
+                if self._is_adopted_again(old, record):
+                    # mark: copy-of-adopted-client-dropped
                     self._drop_replaced(old, record, now_ns)
             elif self._has_living_owner(old):
                 if known is None or known.epoch.boot != record.epoch.boot:
@@ -226,45 +229,45 @@ class Connections(FailoverComponent):
 
         The announcement may be the only evidence, if no gateway has a copy of either record.
         """
-        if other.obeyed is None or other.connection is not None:
+        if other.last_confirmed is None or other.connection is not None:
             return
-        context = self._contexts.ours(self._replicator.index.with_ike_sa(other.obeyed.spis))
+        context = self._contexts.ours(self._replicator.index.with_ike_sa(other.last_confirmed.spis))
         if context is not None:
             # mark: owner-matched-by-ike-sa
             theirs = RecordVersion(client=other.client, epoch=other.epoch, sequence=0)
             rival = Rival(
-                other.owner, other.epoch, other.obeyed, theirs, is_same=True, presumed=other.presumed
+                other.owner, other.epoch, other.last_confirmed, theirs, is_same=True, presumed=other.presumed
             )
             self._conflicts.meet(context, rival, now_ns=now_ns)
 
-    def is_same(self, case: ClientContext, other: Ownership) -> bool:
+    def is_same(self, context: ClientContext, other: Ownership) -> bool:
         """True if the announced ownership is known to cover this client's IKE_SA under another client ID."""
         if other.connection is None:
             return False
-        if other.obeyed is not None and other.obeyed.spis == case.ike_sa.spis:
+        if other.last_confirmed is not None and other.last_confirmed.spis == context.ike_sa.spis:
             return True
-        if other.ike_sa == case.ike_sa.spis:
+        if other.ike_sa == context.ike_sa.spis:
             return True
-        kept = self._store.get(other.connection.client)
-        return kept is not None and kept.state.shares_ike_sa(case.record.state)
+        copy = self._store.get(other.connection.client)
+        return copy is not None and copy.state.shares_ike_sa(context.record.state)
 
-    def may_both_live(self, case: ClientContext, other: ClientId) -> bool:
+    def may_both_live(self, context: ClientContext, other: ClientId) -> bool:
         """True if an owned client must not be yielded to `other`, the peer's connection at another gateway.
 
         That holds if `other` is older or is known to coexist. It also holds if the peer has several
         connections here: `other` may be an additional one or replace any of them, and the IKE daemon will
         find out which.
         """
-        if other in case.whereabouts.older or other in case.whereabouts.beside:
+        if other in context.evidence.older or other in context.evidence.beside:
             return True
-        return any(each.record.client != other for each in self.served_here(case.record))
+        return any(each.record.client != other for each in self.served_here(context.record))
 
     def claim_if_served(self, record: ClientRecord) -> bool:
         """If an owned client may have replaced this copy's connection, notify its owner and return True."""
         for context in self.served_here(record):
             # mark: owner-told-of-twin
-            if record.client not in context.whereabouts.beside:
-                is_unproven = record.client not in context.whereabouts.older
+            if record.client not in context.evidence.beside:
+                is_unproven = record.client not in context.evidence.older
                 self._announce_replacement(record, context.record, is_unproven=is_unproven)
                 return True
         return False
@@ -277,13 +280,13 @@ class Connections(FailoverComponent):
 
     def _note_other_connections(self, context: ClientContext, others: tuple[ClientRecord, ...]) -> None:
         """Remember, once, which other connections of the peer existed when this client arrived."""
-        taken, whereabouts = context.whereabouts.taken, context.whereabouts
-        if whereabouts.older or whereabouts.beside:
+        taken, evidence = context.evidence.taken, context.evidence
+        if evidence.older or evidence.beside:
             return
-        if taken is None and context.installed.found_ns is None and context.record.found_ike_sa is None:
-            whereabouts.older = frozenset(other.client for other in others)
+        if taken is None and context.installed.adopted_ns is None and context.record.adopted_ike_sa is None:
+            evidence.older = frozenset(other.client for other in others)
         if taken is not None:
-            whereabouts.beside = frozenset(
+            evidence.beside = frozenset(
                 other.client for other in others if other.epoch.boot == taken.epoch.boot
             )
 
@@ -301,7 +304,7 @@ class Connections(FailoverComponent):
             return False
         return not self._had_several(old)
 
-    def _is_found_again(self, old: ClientRecord, new: ClientRecord) -> bool:
+    def _is_adopted_again(self, old: ClientRecord, new: ClientRecord) -> bool:
         """True if the owner has restarted, and has rebuilt `old` with its keys under a new client ID."""
         is_rebuilt = old.state.shares_ike_sa(new.state) and not new.state.is_bare
         return is_rebuilt and old.epoch.boot != new.epoch.boot and self._has_living_owner(new)
@@ -331,9 +334,9 @@ class Connections(FailoverComponent):
         if new.owner == self._me.gateway:
             ownership = Ownership.under_another_id(RecordVersion.of(old), new)
             # An owner that has released the client keeps a copy too.
-            for holder in (GatewayInstance(old.owner, old.epoch.boot), *old.replicas):
-                if holder != self._me and is_current(self._peers, holder):
-                    self._outbox.send(holder.gateway, AnnounceOwnership(ownerships=(ownership,)))
+            for instance in (GatewayInstance(old.owner, old.epoch.boot), *old.replicas):
+                if instance != self._me and is_current(self._peers, instance):
+                    self._outbox.send(instance.gateway, AnnounceOwnership(ownerships=(ownership,)))
 
     def _announce_replacement(
         self, old: ClientRecord, new: ClientRecord, *, is_unproven: bool = False

@@ -103,47 +103,47 @@ class Custody(FailoverComponent):
             self._review(self._round.pop(), now_ns)
 
     def _review(self, client: ClientId, now_ns: int) -> None:
-        context, kept = self._contexts.single_takeover(client), self._store.peek(client)
+        context, copy = self._contexts.single_takeover(client), self._store.peek(client)
         version, until_ns = self._received.get(client, (None, 0))
-        if kept is None or kept.version != version:
+        if copy is None or copy.version != version:
             self._received.pop(client, None)
         elif context is None or now_ns >= until_ns:
             # No owner knows of this copy, so none would have it dropped.
-            self._takeovers.drop_copy(client, kept.epoch, now_ns=now_ns)
+            self._takeovers.drop_copy(client, copy.epoch, now_ns=now_ns)
             return
-        if context is not None and kept is not None and _is_silent(context, now_ns):
-            self._entrust(context, kept, now_ns)
+        if context is not None and copy is not None and _is_silent(context, now_ns):
+            self._entrust(context, copy, now_ns)
 
-    def _entrust(self, context: ClientContext, kept: PackedRecord, now_ns: int) -> None:
+    def _entrust(self, context: ClientContext, copy: PackedRecord, now_ns: int) -> None:
         attempt, peers = context.attempt, self._peers
-        if not attempt.released and peers.is_live(kept.owner):
+        if not attempt.released and peers.is_live(copy.owner):
             if context.state is State.REDIRECTING:
                 # A restarted owner has to adopt or release the client first, and did not get this record.
-                self._notices.remind_restarted_owner(kept.unpack())
+                self._notices.remind_restarted_owner(copy.unpack())
             return
         known = dict.fromkeys(
-            (GatewayInstance(kept.owner, kept.epoch.boot), *kept.replicas, *attempt.entrusted)
+            (GatewayInstance(copy.owner, copy.epoch.boot), *copy.replicas, *attempt.entrusted)
         )
         keepers = [each for each in known if each != self._me and is_running(peers, each)]
         # A client that roams may accept only its former gateway (relays.py).
-        wanted = peers.holder(kept.owner) if attempt.is_client_busy and peers.is_live(kept.owner) else None
+        wanted = peers.instance(copy.owner) if attempt.is_client_busy and peers.is_live(copy.owner) else None
         if (
             added := self._next_keeper(
-                keepers, self._advertised_addresses.other_holder(kept.address) or wanted
+                keepers, self._advertised_addresses.other_holder(copy.address) or wanted
             )
         ) is not None:
             keepers.append(added)
             attempt.entrusted[added] = now_ns
             self._without_lanes.append((added, context.client))
-        holder = self._advertised_addresses.other_holder(kept.address)
-        is_unclaimed = context.state is State.WAITING and attempt.promised == kept.epoch
+        holder = self._advertised_addresses.other_holder(copy.address)
+        is_unclaimed = context.state is State.WAITING and attempt.promised == copy.epoch
         if holder and is_unclaimed:
             # A listed replica may never have got its copy. One that has it claims the client by then.
             attempt.entrusted.setdefault(holder, now_ns + _UNCLAIMED_NS)
         for keeper in [each for each in keepers if attempt.entrusted.get(each, now_ns + 1) <= now_ns]:
             attempt.entrusted[keeper] = now_ns + self._settings.hold_retry_ns
-            remaining_ns = attempt.hold(until_ns=now_ns + self._sleepers.hold_ns(kept.address)) - now_ns
-            record = msgspec.structs.replace(kept.unpack(), replicas=(self._me, *keepers))
+            remaining_ns = attempt.hold(until_ns=now_ns + self._sleepers.hold_ns(copy.address)) - now_ns
+            record = msgspec.structs.replace(copy.unpack(), replicas=(self._me, *keepers))
             self._outbox.send(
                 keeper.gateway, EntrustRecord(record, attempt.released, max(0, remaining_ns) // _S)
             )
@@ -154,7 +154,7 @@ class Custody(FailoverComponent):
         peers, candidates = self._peers, [first]
         if sum(not peers.is_draining(each.gateway) for each in keepers) < self._other_copies:
             candidates += map(
-                peers.holder, sorted(filter(peers.takes_clients, peers.live()), key=peers.round_trip_ns)
+                peers.instance, sorted(filter(peers.takes_clients, peers.live()), key=peers.round_trip_ns)
             )
         return next((each for each in candidates if each and each != self._me and each not in keepers), None)
 
@@ -162,7 +162,7 @@ class Custody(FailoverComponent):
 def _is_silent(context: ClientContext, now_ns: int) -> bool:
     """True for a takeover that has to wait for its client, or for a service address that is elsewhere."""
     attempt = context.attempt
-    if attempt.consented or attempt.is_brought or attempt.over or attempt.may_have_ended:
+    if attempt.consented or attempt.is_from_ticket or attempt.over or attempt.may_have_ended:
         return False
     if attempt.is_deferred:
         # The peer is served here on another connection, which has probably replaced this one.

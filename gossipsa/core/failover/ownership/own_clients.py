@@ -58,7 +58,7 @@ class OwnClients(FailoverComponent):
         """
         context = self._contexts.ours(client)
         if context is None:
-            if state.is_bare and (rival := self._rival_for_found(client)) is not None:
+            if state.is_bare and (rival := self._rival_for_adopted(client)) is not None:
                 self._store.drop(client, rival.epoch)
                 self._conflicts.meet(self._connected(client, state, home, now_ns), rival, now_ns=now_ns)
                 return
@@ -75,10 +75,10 @@ class OwnClients(FailoverComponent):
             self._replicator.restore_home(client, home)
         before = context.record
         added = {child.outbound_spi for child in state.children} - {key.outbound_spi for key in before.keys}
-        is_found = _is_just_adopted(context, now_ns)
+        is_adopted = _is_just_adopted(context, now_ns)
         if added and new_keys is not None:
-            is_found = not added <= new_keys
-        if self._replicator.change(client, state, is_found=is_found) is None:
+            is_adopted = not added <= new_keys
+        if self._replicator.change(client, state, is_adopted=is_adopted) is None:
             return
         # The gateway has sent no request, so the client created this CHILD_SA: it has just connected, and
         # charon reported the IKE_SA first.
@@ -105,7 +105,7 @@ class OwnClients(FailoverComponent):
             self._outbox.do(route_of(context.record))
             # mark: stale-block-removed
             if (
-                before.found_ike_sa is not None
+                before.adopted_ike_sa is not None
                 and not before.state.children
                 and not context.installed.unusable
             ):
@@ -132,7 +132,7 @@ class OwnClients(FailoverComponent):
             if self._replicator.update_counters(client, tuple(entries)) and (
                 context := self._contexts.ours(client)
             ):
-                context.whereabouts.accepted_ns = now_ns
+                context.evidence.accepted_ns = now_ns
                 self._conflicts.hear(context, now_ns=now_ns)
 
     def ike_daemon_started(self, *, resumed: bool, now_ns: int) -> None:
@@ -141,7 +141,7 @@ class OwnClients(FailoverComponent):
         self._outbox.report("ike-daemon-started", detail="resumed" if resumed else "anew")
         if first or resumed:
             return
-        self._coordinator.ike_daemon_began_anew()
+        self._coordinator.ike_daemon_restarted()
         self._backlog.begin(self._restore, self._replicator.clients(), now_ns=now_ns)
 
     def _restore(self, client: ClientId, _: int) -> None:
@@ -168,30 +168,30 @@ class OwnClients(FailoverComponent):
             context = self._contexts.ours(update.client)
             if context is None:
                 continue
-            if context.whereabouts.former == sender:
-                context.whereabouts.former = None
+            if context.evidence.former == sender:
+                context.evidence.former = None
             elif sender not in context.owned.copies or not self._advertised_addresses.moves_with_address(
                 context.record
             ):
                 continue
             self._replicator.update_counters(update.client, update.counters)
-            context.whereabouts.closed = context.record.counters
+            context.evidence.closed = context.record.counters
             self._outbox.do(
                 CloseWindow(client=update.client, state=context.record.state, counters=update.counters)
             )
 
-    def _rival_for_found(self, client: ClientId) -> Rival | None:
+    def _rival_for_adopted(self, client: ClientId) -> Rival | None:
         """Return the live owner of a client whose session the previous instance has left in the IKE daemon.
 
         That instance may have taken the client over without being able to say so. Only the client's traffic
         can show which session it uses.
         """
-        kept = self._store.peek(client)
-        if kept is None or kept.owner == self._me.gateway or not self._peers.is_live(kept.owner):
+        copy = self._store.peek(client)
+        if copy is None or copy.owner == self._me.gateway or not self._peers.is_live(copy.owner):
             return None
         if self._contexts.is_being_taken(client) or self._contexts.is_leaving(client):
             return None
-        return Rival(kept.owner, kept.epoch, is_same=True)
+        return Rival(copy.owner, copy.epoch, is_same=True)
 
     def _connected(
         self, client: ClientId, state: ClientState, home: GatewayName | None, now_ns: int
@@ -216,8 +216,8 @@ class OwnClients(FailoverComponent):
 
 
 def _is_just_adopted(context: ClientContext, now_ns: int) -> bool:
-    found_ns = context.installed.found_ns
-    return found_ns is not None and now_ns - found_ns < _ADOPTION_GRACE_NS
+    adopted_ns = context.installed.adopted_ns
+    return adopted_ns is not None and now_ns - adopted_ns < _ADOPTION_GRACE_NS
 
 
 def _routed_networks(state: ClientState) -> frozenset[object]:

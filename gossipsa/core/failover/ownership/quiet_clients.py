@@ -65,7 +65,7 @@ class QuietClients(FailoverComponent):
 
     def heard(self, context: ClientContext, now_ns: int) -> None:
         """Continue what has waited for a client's authentic packet."""
-        ids, before_ns = context.window, context.whereabouts.heard_before_ns
+        ids, before_ns = context.window, context.evidence.heard_before_ns
         if ids is not None and now_ns - before_ns > RECENT_NS:
             if (
                 asked_ns := self._shared.exchanges.asked_ns(ids.spis)
@@ -116,7 +116,7 @@ class QuietClients(FailoverComponent):
 
     def found_ahead(self, context: ClientContext, now_ns: int) -> None:
         """Handle a request whose predecessor another gateway has answered. That may have been an update."""
-        taken, address = context.whereabouts.taken, context.ike_sa.local.address
+        taken, address = context.evidence.taken, context.ike_sa.local.address
         # A missing former owner may still send its record, which has the encapsulation too (late_rekeys.py).
         may_hear = taken is not None and not self._peers.is_alive(taken.owner)
         if _is_elsewhere(context) and self._advertised_addresses.is_address_here(address) and not may_hear:
@@ -135,7 +135,7 @@ class QuietClients(FailoverComponent):
 
     def _awaits_answer(self, context: ClientContext) -> bool:
         """The IKE daemon follows a roaming client by itself, once it can answer it."""
-        is_kept = context.whereabouts.asked_ns is not None and self._contexts.is_lacking(context.client)
+        is_kept = context.evidence.asked_ns is not None and self._contexts.is_lacking(context.client)
         return context.has_question or is_kept
 
     def abort_ike_rekey(self, context: ClientContext, now_ns: int) -> None:
@@ -199,7 +199,7 @@ class QuietClients(FailoverComponent):
         if not context.is_ours or (ids := context.window) is None or self._lifetimes.is_waiting_for(context):
             return
         is_overdue = now_ns - ids.since_ns >= _UNANSWERED_NS // 2
-        is_silent = is_overdue and not context.whereabouts.is_heard_since(now_ns - RECENT_NS)
+        is_silent = is_overdue and not context.evidence.is_heard_since(now_ns - RECENT_NS)
         # If the rekey is queued behind another request, the IKE daemon's draw may have been an early one.
         is_queued = ids.before_rekey == ids.reported
         if context.is_asked and is_silent and not self._lifetimes.is_due(context, is_queued, now_ns):

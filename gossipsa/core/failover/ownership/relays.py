@@ -31,7 +31,7 @@ from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ipsec.security_association import IkeSpis
 
 _RELAYS_A_SECOND_MAX = 200
-"""Anybody who has seen a client's SPIs can cause a relay."""
+"""An attacker who has seen a client's SPIs can cause a relay."""
 _CHECKED_A_SECOND = 1_024
 _KEPT_MAX = 1_024
 _STARTING_NS = 10_000_000_000
@@ -144,7 +144,7 @@ class Relays(FailoverComponent):
         self._coordinator.ike_received(header, message.data, message.source, now_ns=now_ns)
         if attempt.remote != before and attempt.redirect is not None:
             attempt.redirect.begin_again()
-            self._coordinator.takeovers.call_now(spis, now_ns=now_ns)
+            self._coordinator.takeovers.redirect_now(spis, now_ns=now_ns)
 
     def esp_seen(self, spi: int, source: Endpoint, destination: Endpoint, *, now_ns: int) -> None:
         """Send such a client the pending request at the other address from which its SPI has come."""

@@ -53,24 +53,24 @@ class StaleCopies(FailoverComponent):
         """If a presumed ownership is stale, send its correction and return True."""
         if source is None or client in self._replicator:
             return False
-        kept = self._store.get(client)
-        if kept is None:
+        copy = self._store.get(client)
+        if copy is None:
             end = self._ended.get(client)
             last = end.last if end is not None and end.kind is not EndKind.DOUBTFUL else None
             is_stale = last is not None and source.epoch <= (last.presumed or last).epoch
         else:
-            is_stale = kept.epoch < epoch and kept.has_newer_keys(source)
+            is_stale = copy.epoch < epoch and copy.has_newer_keys(source)
         if is_stale:
             # mark: presumption-refused
-            self._outbox.send(sender, CorrectPresumption(client=client, epoch=epoch, newer=kept))
+            self._outbox.send(sender, CorrectPresumption(client=client, epoch=epoch, newer=copy))
         return is_stale
 
     def hear(self, sender: GatewayInstance, message: CorrectPresumption, *, now_ns: int) -> None:
         """Delete or reinstall a client, unless it has confirmed this gateway meanwhile."""
         context, newer = self._contexts.ours(message.client), message.newer
         if context is None:
-            kept = self._store.peek(message.client)
-            if newer is None and kept is not None and kept.epoch == message.epoch:
+            copy = self._store.peek(message.client)
+            if newer is None and copy is not None and copy.epoch == message.epoch:
                 self._takeovers.drop_copy(message.client, message.epoch, now_ns=now_ns)
             return
         source = context.record.presumed

@@ -26,12 +26,12 @@ from gossipsa.core.model.replication_messages import (
     RecordVersion,
     UpdateCounters,
 )
-from gossipsa.core.model.sent_request import obeyed_later
+from gossipsa.core.model.sent_request import confirmed_later
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 
 
-class KeptRecords(FailoverComponent):
+class StoredCopies(FailoverComponent):
     """Stores and drops copies. The highest epoch wins, and the sender of a stale record is corrected."""
 
     def __init__(
@@ -54,7 +54,7 @@ class KeptRecords(FailoverComponent):
 
     def hear_put(self, sender: GatewayInstance, message: PutRecords, *, now_ns: int) -> None:
         """Store and acknowledge an owner's records. A record of a client that is owned here is a conflict."""
-        kept, stale = [], []
+        stored, stale = [], []
         refused = 0
         for copy in message.copies:
             record = copy.record
@@ -75,27 +75,27 @@ class KeptRecords(FailoverComponent):
                     self._announcer.tell(sender.gateway, record.client)
                     self._takeovers.late_rekeys.hear_of_record(context, record, now_ns=now_ns)
                     continue
-                rival = Rival(sender.gateway, record.epoch, record.obeyed, presumed=record.presumed)
+                rival = Rival(sender.gateway, record.epoch, record.last_confirmed, presumed=record.presumed)
                 if not self._conflicts.meet(context, rival, now_ns=now_ns):
-                    if context.state in AT_TARGET and context.handover.target == sender:
-                        context.handover.switchover.copy = copy
+                    if context.state in AT_TARGET and context.move.target == sender:
+                        context.move.switchover.copy = copy
                     continue
             newer = self._keep(sender, copy, now_ns)
             if newer is not None:
                 stale.append(newer)
                 continue
-            kept.append(RecordVersion.of(record))
+            stored.append(RecordVersion.of(record))
         if refused:
             # One event for the whole message, so that another gateway cannot fill the log.
             self._outbox.report("record-refused", gateway=sender.gateway, count=refused)
-        self._answer(sender, kept, stale)
+        self._answer(sender, stored, stale)
 
     def hear_amendments(self, sender: GatewayInstance, message: AmendRecords) -> None:
         """Apply incremental updates to stored copies.
 
         An update to a missing or outdated copy is not acknowledged, so the owner sends the whole record.
         """
-        kept, stale = [], []
+        stored, stale = [], []
         for amended in message.amendments:
             if amended.epoch.boot != sender.boot:
                 continue
@@ -103,8 +103,8 @@ class KeptRecords(FailoverComponent):
             if newer is not None:
                 stale.append(Ownership.of(newer))
             elif self._store.has(amended.client, (amended.epoch, amended.sequence)):
-                kept.append(RecordVersion.of(amended))
-        self._answer(sender, kept, stale)
+                stored.append(RecordVersion.of(amended))
+        self._answer(sender, stored, stale)
 
     def hear_counters(self, sender: GatewayInstance, message: UpdateCounters) -> None:
         """Update the sequence numbers of stored copies, and acknowledge the message."""
@@ -117,11 +117,11 @@ class KeptRecords(FailoverComponent):
         self._answer(sender, (), stale)
 
     def _answer(
-        self, sender: GatewayInstance, kept: Sequence[RecordVersion], stale: Sequence[Ownership]
+        self, sender: GatewayInstance, stored: Sequence[RecordVersion], stale: Sequence[Ownership]
     ) -> None:
         """Acknowledge the stored versions, and tell the sender which of its clients have another owner."""
-        if kept:
-            self._outbox.send(sender.gateway, AcknowledgeRecords(versions=tuple(kept)))
+        if stored:
+            self._outbox.send(sender.gateway, AcknowledgeRecords(versions=tuple(stored)))
         if stale:
             self._outbox.send(sender.gateway, AnnounceOwnership(ownerships=tuple(stale)))
 
@@ -139,9 +139,9 @@ class KeptRecords(FailoverComponent):
     def drop_all(self, *, now_ns: int) -> None:
         """Drop all copies and abort their takeovers."""
         for client in self._store.clients():
-            kept = self._store.peek(client)
-            assert kept is not None
-            self._takeovers.drop_copy(client, kept.epoch, now_ns=now_ns)
+            copy = self._store.peek(client)
+            assert copy is not None
+            self._takeovers.drop_copy(client, copy.epoch, now_ns=now_ns)
 
     def hear_announcement(self, sender: GatewayInstance, message: AnnounceOwnership, *, now_ns: int) -> None:
         """Handle announcements from owners or their replicas, and acknowledge the accepted ones."""
@@ -162,7 +162,7 @@ class KeptRecords(FailoverComponent):
         known = self._store.peek(record.client)
         known_owner = known.owner if known is not None else sender.gateway
         latest = self._store.get(record.client) if known_owner != sender.gateway else None
-        if latest is not None and obeyed_later(latest.obeyed, record.obeyed):
+        if latest is not None and confirmed_later(latest.last_confirmed, record.last_confirmed):
             # Keep the later owner's copy. The sender does not know that the client has moved, and may drop
             # its record when the client stops answering.
             return Ownership.of(latest)
@@ -172,7 +172,7 @@ class KeptRecords(FailoverComponent):
             return Ownership.of(newer)
         self._succeeded(record.client, Rival(record.owner, record.epoch))
         self._takeovers.superseded(record.client, record.epoch, by=record.owner, now_ns=now_ns)
-        self._connections.kept(record, known=known, now_ns=now_ns)
+        self._connections.copy_stored(record, known=known, now_ns=now_ns)
         if known_owner != sender.gateway and self._peers.is_live(known_owner):
             # The new owner may not know of the previous one, so notify that one from here.
             self._outbox.send(known_owner, AnnounceOwnership(ownerships=(Ownership.of(record),)))
@@ -180,7 +180,7 @@ class KeptRecords(FailoverComponent):
 
     def _apply_announcement(self, sender: GatewayInstance, ownership: Ownership, now_ns: int) -> bool:
         """Act on one ownership announcement. Return True if the sender is accepted as the client's owner."""
-        if ownership.owner != self._me.gateway and self._peers.holder(ownership.owner) is None:
+        if ownership.owner != self._me.gateway and self._peers.instance(ownership.owner) is None:
             # The named owner is unknown, so this gateway can neither answer it nor yield to it.
             return False
         context = self._contexts.ours(ownership.client)
@@ -221,7 +221,7 @@ class KeptRecords(FailoverComponent):
         rival = Rival(
             ownership.owner,
             ownership.epoch,
-            ownership.obeyed,
+            ownership.last_confirmed,
             ownership.connection,
             is_same=self._connections.is_same(context, ownership),
             presumed=ownership.presumed,
@@ -251,8 +251,8 @@ class KeptRecords(FailoverComponent):
 
     def _succeeded(self, client: ClientId, owner: Rival) -> None:
         """Record a client's new owner, in case this gateway has released that client."""
-        kept = self._store.peek(client)
-        if kept is None or kept.epoch <= owner.epoch:
+        copy = self._store.peek(client)
+        if copy is None or copy.epoch <= owner.epoch:
             # After an earlier owner's delayed announcement, the next audit would drop the last copies.
             self._replicator.succeeded(client, owner.gateway)
         self._removals.succeeded(client, owner)

@@ -126,7 +126,7 @@ class Eligibility(FailoverComponent):
         able, self._newly_eligible = tuple(self._newly_eligible), {}
         return able
 
-    def kept(self, clients: Iterable[ClientId]) -> None:
+    def copies_stored(self, clients: Iterable[ClientId]) -> None:
         """Queue checks for new or updated copies."""
         arrived = dict.fromkeys(clients)
         self._arrived.update(arrived)
@@ -139,11 +139,11 @@ class Eligibility(FailoverComponent):
     def ike_daemon_changed(self) -> None:
         """Check all copies again. Without an IKE daemon, they count as unchecked."""
         if self._ike_daemon.is_running:
-            self.means_changed()
+            self.capabilities_changed()
         else:
-            self.kept(self._store.clients())
+            self.copies_stored(self._store.clients())
 
-    def means_changed(self) -> None:
+    def capabilities_changed(self) -> None:
         """Recheck all copies because the IKE daemon's configuration or our addresses changed."""
         self._capability_changes += 1
         self._has_new_capabilities = True
@@ -189,10 +189,10 @@ class Eligibility(FailoverComponent):
         if self._can_check():
             self._look()
         for client in self._unchecked.take_due(now_ns=now_ns):
-            if (kept := self._store.peek(client)) is None:
+            if (copy := self._store.peek(client)) is None:
                 self._unchecked.remove(client)
             else:
-                self._delivery(kept.owner).add(client)
+                self._delivery(copy.owner).add(client)
         for owner, delivery in self._deliveries.items():
             if self._peers.is_live(owner):
                 self._tell(owner, delivery, now_ns)
@@ -220,8 +220,8 @@ class Eligibility(FailoverComponent):
         for client in tuple(islice(self._arrived or self._to_recheck, _CHECK_BATCH)):
             self._arrived.pop(client, None)
             self._to_recheck.pop(client, None)
-            kept = self._store.peek(client)
-            if kept is None:
+            copy = self._store.peek(client)
+            if copy is None:
                 self._unchecked.remove(client)
                 continue
             record = self._store.get(client)
@@ -229,13 +229,13 @@ class Eligibility(FailoverComponent):
             state = self._as_ours(record)
             # The hash omits the gateway address, so that a client's move causes no recheck on its replicas.
             demands = hash((self._capability_changes, state if isinstance(state, str) else demands_of(state)))
-            if kept.demands == demands:
+            if copy.demands == demands:
                 self._notifications.copy_checked(client)
-                if self._unchecked.remove(client) or kept.obstacle:
+                if self._unchecked.remove(client) or copy.obstacle:
                     # Resend the verdict: the owner may now be another gateway or another instance.
-                    self._delivery(kept.owner).add(client)
+                    self._delivery(copy.owner).add(client)
                 continue
-            kept.demands = demands
+            copy.demands = demands
             if isinstance(state, str):
                 self._conclude(client, state)
             else:
@@ -277,26 +277,26 @@ class Eligibility(FailoverComponent):
         if reason is not None and not (reason and is_settling):
             self._judge(client, reason)
             return
-        kept = self._store.peek(client)
-        assert kept is not None
-        kept.demands = 0
+        copy = self._store.peek(client)
+        assert copy is not None
+        copy.demands = 0
         self._unchecked.add((client,))
         if is_settling:
             self._to_recheck[client] = None
 
     def _judge(self, client: ClientId, reason: str) -> None:
-        kept = self._store.peek(client)
-        assert kept is not None
+        copy = self._store.peek(client)
+        assert copy is not None
         if reason and IneligibleReason.of(reason) is IneligibleReason.OTHER:
             reason = IneligibleReason.OTHER.because(reason.removeprefix(f"{IneligibleReason.OTHER}: "))
-        if kept.obstacle and not reason and not self._peers.is_live(kept.owner):
+        if copy.obstacle and not reason and not self._peers.is_live(copy.owner):
             self._newly_eligible[client] = None
         self._notifications.copy_checked(client)
         # A newer record may wait for its own check.
         was_overdue = client not in self._arrived and self._unchecked.remove(client)
-        if kept.obstacle or reason or was_overdue:
+        if copy.obstacle or reason or was_overdue:
             self._store.note_obstacle(client, reason)
-            self._delivery(kept.owner).add(client)
+            self._delivery(copy.owner).add(client)
 
     def _delivery(self, owner: GatewayName) -> CounterDelivery:
         delivery = self._deliveries.get(owner)
@@ -311,17 +311,19 @@ class Eligibility(FailoverComponent):
         for part in in_parts(told, _VERDICTS_PER_MESSAGE):
             verdicts = []
             for client in part:
-                kept = self._store.peek(client)
-                if kept is not None and kept.owner == owner:
+                copy = self._store.peek(client)
+                if copy is not None and copy.owner == owner:
                     is_unchecked = self._unchecked.is_overdue(client)
                     verdicts.append(
                         EligibilityVerdict(
-                            client=client, epoch=kept.epoch, reason=kept.obstacle, is_unchecked=is_unchecked
+                            client=client, epoch=copy.epoch, reason=copy.obstacle, is_unchecked=is_unchecked
                         )
                     )
             self._messages += 1
             message = TellVerdicts(
-                number=self._messages, verdicts=tuple(verdicts), has_new_means=_NEW_CAPABILITIES in part
+                number=self._messages,
+                verdicts=tuple(verdicts),
+                has_new_capabilities=_NEW_CAPABILITIES in part,
             )
             self._outbox.send(owner, message)
             delivery.sent(self._messages, part, now_ns=now_ns)

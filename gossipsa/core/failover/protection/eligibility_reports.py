@@ -17,7 +17,7 @@ _GATHER_NS = 10_000_000_000
 
 
 class EligibilityReports(FailoverComponent):
-    """Turns changes of the replicator's `immovable` set into events."""
+    """Turns changes of the replicator's `unprotected` set into events."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
@@ -28,14 +28,14 @@ class EligibilityReports(FailoverComponent):
 
     def finish(self, *, now_ns: int) -> None:
         """At the end of a run of the core, report the collected changes if they are due."""
-        immovable = self._replicator.immovable
-        if not immovable.has_news:
+        unprotected = self._replicator.unprotected
+        if not unprotected.has_news:
             self._begun_ns = None
             return
         if self._begun_ns is None:
             self._begun_ns = now_ns
-        if immovable.changes != self._changes:
-            self._changes, self._changed_ns = immovable.changes, now_ns
+        if unprotected.changes != self._changes:
+            self._changes, self._changed_ns = unprotected.changes, now_ns
         due_ns = self.next_deadline_ns()
         if due_ns is not None and now_ns >= due_ns:
             self._tell()
@@ -47,7 +47,7 @@ class EligibilityReports(FailoverComponent):
 
     def _tell(self) -> None:
         self._begun_ns = None
-        stuck, movable = self._replicator.immovable.take_news()
+        stuck, protected = self._replicator.unprotected.take_news()
         for obstacle, clients in stuck.items():
             self._outbox.report(
                 "clients-immovable",
@@ -55,15 +55,15 @@ class EligibilityReports(FailoverComponent):
                 detail=f"clients {obstacle.summary}; {self._example(obstacle, clients)}",
                 count=len(clients),
             )
-        if movable:
-            client = movable[0] if len(movable) == 1 else None
-            self._outbox.report("clients-movable", client=client, count=len(movable))
+        if protected:
+            client = protected[0] if len(protected) == 1 else None
+            self._outbox.report("clients-movable", client=client, count=len(protected))
 
     def _example(self, obstacle: IneligibleReason, clients: list[ClientId]) -> str:
         """The replicas' reasons for refusing the first of these clients."""
         owned = self._replicator.get(clients[0])
         assert owned is not None
         gateways: dict[str, list[str]] = {}
-        for holder, reason in sorted(owned.refusals.items()):
-            gateways.setdefault(reason, []).append(holder.gateway)
+        for replica, reason in sorted(owned.refusals.items()):
+            gateways.setdefault(reason, []).append(replica.gateway)
         return "; ".join(f"{', '.join(names)}: {reason}" for reason, names in gateways.items())

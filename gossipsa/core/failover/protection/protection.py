@@ -42,12 +42,12 @@ class OwnerChecks:
         self,
         *,
         addresses: AdvertisedAddresses,
-        doors: NatPinholes,
+        pinholes: NatPinholes,
         replicator: Replicator,
     ) -> None:
         self._replicator = replicator
         self._addresses = addresses
-        self._pinholes = doors
+        self._pinholes = pinholes
         self.ike_daemon_obstacle = ""
 
     def nat_of(self, owned: OwnedRecord) -> str:
@@ -139,9 +139,9 @@ class OwnerChecks:
     def _able(self, owned: OwnedRecord) -> list[GatewayName]:
         """The standbys that have checked their copy and accept the client."""
         return [
-            holder.gateway
-            for holder in self._replicator.standbys(owned)
-            if not owned.copies[holder].is_unchecked
+            replica.gateway
+            for replica in self._replicator.standbys(owned)
+            if not owned.copies[replica].is_unchecked
         ]
 
 

@@ -56,7 +56,7 @@ from gossipsa.core.model.replication_messages import (
     ReturnRecords,
     in_parts,
 )
-from gossipsa.core.model.sent_request import obeyed_later
+from gossipsa.core.model.sent_request import confirmed_later
 from gossipsa.core.replication.recovery_requester import RecoveryRequester
 from gossipsa.core.replication.replicator import CREATOR_CEILING
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
@@ -67,7 +67,7 @@ LOOKED_AT_AT_ONCE = 1_024
 """Returned records examined per batch: about 10 ms of work."""
 SETTLED_AT_ONCE = 96
 """Clients adopted or released per batch: about 10 ms of work."""
-FOUND_WITHIN_NS = 20_000_000_000
+ADOPTED_WITHIN_NS = 20_000_000_000
 """The IKE daemon reports all clients from before our start within this time of its first report."""
 
 
@@ -101,7 +101,7 @@ class Adoption(FailoverComponent):
         self._rekeys = rekeys
         self._relays = relays
         self._ended_sessions = ended_sessions
-        self._recall: RecoveryRequester | None = None
+        self._requester: RecoveryRequester | None = None
         self._returned: deque[ClientRecord] = deque()
         """Returned records that have not been examined yet."""
         self._unsettled: dict[ClientId, ClientRecord] = {}
@@ -118,15 +118,15 @@ class Adoption(FailoverComponent):
         self._redirectors: dict[GatewayInstance, tuple[ClientId, ...]] = {}
         """Dead instances that may have redirected clients of our previous instance, with those clients."""
         self._redirectors_of_any: dict[GatewayInstance, None] = {}
-        """The instances among them that may also have redirected clients that we have not found yet."""
-        self._finding_until_ns = 0
+        """The instances among them that may also have redirected clients that we have not adopted yet."""
+        self._adopting_until_ns = 0
         self._current_ids: dict[ClientId, ClientId] = {}
         """The current ID of each client whose record was returned too late, by the ID in that record."""
         self._released_at: dict[IpAddress, tuple[GatewayInstance, ...]] = {}
 
     @property
     def has_started(self) -> bool:
-        return self._recall is not None
+        return self._requester is not None
 
     @property
     def has_settled(self) -> bool:
@@ -140,33 +140,33 @@ class Adoption(FailoverComponent):
 
     def is_finding(self, *, now_ns: int) -> bool:
         """True while the IKE daemon may still report clients that it served before this instance started."""
-        return not self._has_search_result or now_ns < self._finding_until_ns
+        return not self._has_search_result or now_ns < self._adopting_until_ns
 
     def start(self, *, is_alone: bool, now_ns: int) -> None:
         """Start waiting for returned records. Without other gateways, the wait ends immediately."""
-        self._recall = RecoveryRequester(me=self._me.gateway, now_ns=now_ns)
+        self._requester = RecoveryRequester(me=self._me.gateway, now_ns=now_ns)
         if is_alone:
-            self._recall.joined()
+            self._requester.joined()
 
-    def stood_still(self, late_ns: int) -> None:
+    def stalled(self, late_ns: int) -> None:
         """Extend the wait for records by the time for which this daemon stalled."""
-        if self._recall is not None:
-            self._recall.stood_still(late_ns)
+        if self._requester is not None:
+            self._requester.stalled(late_ns)
 
     def gateway_joined(self, name: GatewayName, *, live: int) -> None:
         """Ask a gateway for our records, if recovery has started and there are only few live gateways."""
-        if self._recall is not None:
-            self._recall.ask(name, live=live)
+        if self._requester is not None:
+            self._requester.ask(name, live=live)
 
     def gateway_lost(self, name: GatewayName) -> None:
         """Stop waiting for records from a gateway that failed or left."""
-        if self._recall is not None:
-            self._recall.forget(name)
+        if self._requester is not None:
+            self._requester.forget(name)
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
         if self._returned or self._present or self._orphans:
             return now_ns
-        return None if self._recall is None else self._recall.next_deadline_ns(now_ns=now_ns)
+        return None if self._requester is None else self._requester.next_deadline_ns(now_ns=now_ns)
 
     def tick(self, *, now_ns: int) -> None:
         """Process the next batch of pending work."""
@@ -180,24 +180,24 @@ class Adoption(FailoverComponent):
 
     def finish(self, *, has_joined: bool, now_ns: int) -> None:
         """At the end of a run of the core, send due requests and check whether all records arrived."""
-        if self._recall is None:
+        if self._requester is None:
             return
         if has_joined:
-            self._recall.joined()
-        for name, question in self._recall.take_questions(now_ns=now_ns):
+            self._requester.joined()
+        for name, question in self._requester.take_questions(now_ns=now_ns):
             self._outbox.send(name, question)
-        if self._recall.is_due(now_ns=now_ns):
-            self._take_returned(self._recall)
+        if self._requester.is_due(now_ns=now_ns):
+            self._take_returned(self._requester)
 
     def hear_return(self, sender: GatewayInstance, message: ReturnRecords, *, now_ns: int) -> None:
         """Handle records returned by a replica, or by a gateway that took their clients over."""
-        recall = self._recall
-        assert recall is not None
-        refused = recall.hear(sender.gateway, message, now_ns=now_ns)
+        requester = self._requester
+        assert requester is not None
+        refused = requester.hear(sender.gateway, message, now_ns=now_ns)
         if refused:
             self._outbox.report("record-refused", gateway=sender.gateway, count=refused)
-        if not recall.running and message.last:
-            self._take_returned(recall)
+        if not requester.running and message.last:
+            self._take_returned(requester)
 
     def adopted(self, event: ClientsAdopted, *, now_ns: int) -> None:
         """Handle the driver's search result. Clients that are present are adopted under a higher epoch."""
@@ -206,7 +206,7 @@ class Adoption(FailoverComponent):
         self._counters.update({entry.inbound_spi: entry for entry in event.counters})
         self.settle(tuple(islice(self._present, SETTLED_AT_ONCE)), now_ns=now_ns)
         if not self._has_search_result:
-            self._finding_until_ns = now_ns + FOUND_WITHIN_NS
+            self._adopting_until_ns = now_ns + ADOPTED_WITHIN_NS
         self._has_search_result = True
 
     def found(self, client: ClientId, *, now_ns: int) -> None:
@@ -262,11 +262,11 @@ class Adoption(FailoverComponent):
         was_here = not absent.presumed and all(key.creator.gateway == self._me.gateway for key in absent.keys)
         return is_bound and was_here and self._has_same_ike_daemon
 
-    def hear_of_calls(self, caller: GatewayInstance) -> None:
+    def hear_of_redirects(self, redirector: GatewayInstance) -> None:
         """Note that a gateway's previous instance died before reporting its redirects of our clients."""
-        self._redirectors[caller] = self._replicator.take_lost(caller)
+        self._redirectors[redirector] = self._replicator.take_lost(redirector)
 
-    def take_called(self, *, now_ns: int) -> Iterator[tuple[GatewayInstance, ClientId]]:
+    def take_redirected(self, *, now_ns: int) -> Iterator[tuple[GatewayInstance, ClientId]]:
         """Once adoption has settled, yield the clients to reclaim if they stay silent.
 
         Each client comes with the instance that may have redirected it, and is treated as if that instance
@@ -276,17 +276,21 @@ class Adoption(FailoverComponent):
         if not self.has_settled or not self._redirectors:
             return
         redirectors, self._redirectors = self._redirectors, {}
-        found = [context.client for context in self._contexts.all_ours() if _was_found(context)]
+        found = [context.client for context in self._contexts.all_ours() if _was_adopted(context)]
         for redirector, lost in redirectors.items():
-            if not lost and now_ns < self._finding_until_ns:
+            if not lost and now_ns < self._adopting_until_ns:
                 # mark: redirects-of-any-client-noted
                 self._redirectors_of_any[redirector] = None
             for client in lost or found:
                 yield redirector, client
 
-    def callers_of(self, case: ClientContext, *, now_ns: int) -> tuple[GatewayInstance, ...]:
+    def redirectors_of(self, context: ClientContext, *, now_ns: int) -> tuple[GatewayInstance, ...]:
         """Instances that may have redirected a newly reported client, if it may predate our restart."""
-        return tuple(self._redirectors_of_any) if now_ns < self._finding_until_ns and _was_found(case) else ()
+        return (
+            tuple(self._redirectors_of_any)
+            if now_ns < self._adopting_until_ns and _was_adopted(context)
+            else ()
+        )
 
     def by_present_ids(self, message: AnswerOffers) -> AnswerOffers:
         """Translate the client IDs in a gateway's answers, which come from its copies, to current IDs."""
@@ -313,20 +317,20 @@ class Adoption(FailoverComponent):
             if is_here and not self._replicator.keeps_copies:
                 self._orphans[client] = None
 
-    def release_if_lost(self, case: ClientContext) -> None:
+    def release_if_lost(self, context: ClientContext) -> None:
         """Release a client that we no longer serve, once a replica has acknowledged its record."""
         # mark: release-after-first-copy
-        if case.installed.is_lost and case.owned.acknowledged_by():
+        if context.installed.is_lost and context.owned.acknowledged_by():
             # mark: lost-client-released
-            self.release(case)
+            self.release(context)
 
-    def release(self, case: ClientContext, why: str = "") -> None:
+    def release(self, context: ClientContext, why: str = "") -> None:
         """Give up an owned client. This gateway becomes its last standby."""
-        addresses, address = self._advertised_addresses, case.ike_sa.local.address
+        addresses, address = self._advertised_addresses, context.ike_sa.local.address
         has_moved = addresses.is_service_address(address) and not addresses.is_address_here(address)
         why = why or (ADDRESS_MOVED if has_moved else NOT_IN_CHARON)
-        self._notifications.client_releasing(case)
-        self._release([self._contexts.disown(case, is_released=True)], why)
+        self._notifications.client_releasing(context)
+        self._release([self._contexts.disown(context, is_released=True)], why)
 
     def take_released_at(self) -> dict[IpAddress, tuple[GatewayInstance, ...]]:
         """The gateway addresses of clients released since the last call, each with the clients' replicas."""
@@ -338,16 +342,16 @@ class Adoption(FailoverComponent):
         context = self._contexts.ours(client)
         if context is None or not context.installed.is_lost:
             return
-        record, taken = context.record, context.whereabouts.taken
+        record, taken = context.record, context.evidence.taken
         if taken is not None and self._peers.is_alive(taken.owner):
             # A former owner that offered the client, and missed the takeover, would keep waiting for it.
             # mark: client-left-to-former-owner
             self._notices.leave_to(taken, taken.owner)
         self._contexts.disown(context)
         self._outbox.do(RemoveClient(client=client, epoch=record.epoch, state=record.state))
-        brought = record.as_brought()
-        self._store.put(RecordCopy(record=brought))
-        self._coordinator.hear_release(self._me, (RecordVersion.of(brought),), now_ns=now_ns)
+        from_ticket = record.as_from_ticket()
+        self._store.put(RecordCopy(record=from_ticket))
+        self._coordinator.hear_release(self._me, (RecordVersion.of(from_ticket),), now_ns=now_ns)
 
     def settle_all(self, *, now_ns: int) -> None:
         """Settle all reported clients now, without batching."""
@@ -363,14 +367,14 @@ class Adoption(FailoverComponent):
         ]
         self.settle(owners, now_ns=now_ns)
 
-    def _take_returned(self, recall: RecoveryRequester) -> None:
-        self._returned.extend(recall.finish())
+    def _take_returned(self, requester: RecoveryRequester) -> None:
+        self._returned.extend(requester.finish())
         self._examine_batch()
 
     def _examine_batch(self) -> None:
         """Examine a batch of returned records. After the last batch, ask the driver to find their clients."""
-        recall = self._recall
-        assert recall is not None
+        requester = self._requester
+        assert requester is not None
         taken = []
         for _ in range(min(LOOKED_AT_AT_ONCE, len(self._returned))):
             record = self._with_local_address(self._returned.popleft())
@@ -380,7 +384,7 @@ class Adoption(FailoverComponent):
                 taken.append(record)
                 continue
             served = tuple(self._connections.served_here(record))
-            if any(context.installed.found_ns is None for context in served):
+            if any(context.installed.adopted_ns is None for context in served):
                 # The client is already served under a new ID: either the IKE daemon reported it before its
                 # record arrived, or it has reconnected.
                 # mark: old-record-dropped-everywhere
@@ -399,7 +403,7 @@ class Adoption(FailoverComponent):
             return
         # Send one request for all clients, because the IKE daemon queries any client that we do not name.
         clients, self._unasked, self._has_asked = tuple(self._unasked), [], True
-        without_keys = tuple(client for client, record in self._unsettled.items() if record.is_brought)
+        without_keys = tuple(client for client, record in self._unsettled.items() if record.is_from_ticket)
         self._outbox.do(AdoptClients(clients=clients, without_keys=without_keys))
 
     def _with_local_address(self, record: ClientRecord) -> ClientRecord:
@@ -414,15 +418,15 @@ class Adoption(FailoverComponent):
     def _own(self, record: ClientRecord, now_ns: int) -> None:
         record = self._merge_duplicate(record)
         epoch = Epoch.above(record.epoch.counter, self._me.boot)
-        kept = self._store.peek(record.client)
-        if kept is not None and kept.epoch < epoch:
+        copy = self._store.peek(record.client)
+        if copy is not None and copy.epoch < epoch:
             # A former owner sent us its copy before we knew that the client is here.
             self._coordinator.takeovers.superseded(record.client, None, now_ns=now_ns)
             self._store.take(record.client)
         adopted = msgspec.structs.replace(record, epoch=epoch, sequence=1)
-        context = self._contexts.own(adopted, former=self._holders(record))
+        context = self._contexts.own(adopted, former=self._replicas_of(record))
         ike_sa = record.state.ike_sa
-        context.installed.found_ns = now_ns
+        context.installed.adopted_ns = now_ns
         if record.last_redirect is not None and record.last_redirect.spis == ike_sa.spis:
             # mark: lost-answer-recovered
             context.watch_message_ids().uncached = ike_sa.message_id_responder - 1
@@ -437,7 +441,7 @@ class Adoption(FailoverComponent):
             self._replicator.note_untaken(record.client, None)
             # Its message IDs are not those of our IKE daemon either.
             context.watch_message_ids().passed = 0
-        if record.is_brought or any(
+        if record.is_from_ticket or any(
             key.creator.gateway != self._me.gateway or key.ceiling > CREATOR_CEILING for key in record.keys
         ):
             # The client was taken over, and the previous instance may have died before rekeying it. Or the
@@ -468,8 +472,8 @@ class Adoption(FailoverComponent):
         """True if we already own the client. If so, notify the gateways that returned its record."""
         if record.client not in self._replicator:
             return False
-        if self._recall is not None:
-            for keeper in self._recall.take_keepers(record.client):
+        if self._requester is not None:
+            for keeper in self._requester.take_keepers(record.client):
                 self._announcer.tell(keeper, record.client)
         return True
 
@@ -479,14 +483,14 @@ class Adoption(FailoverComponent):
         Removing thousands of absent clients would take them out of their groups if that owner failed now.
         """
         is_moot = self.was_host_empty and not record.epoch.counter
-        if is_moot and self._recall is not None:
-            self._recall.take_keepers(record.client)
+        if is_moot and self._requester is not None:
+            self._requester.take_keepers(record.client)
         return is_moot
 
     def _has_moved_on(self, record: ClientRecord) -> bool:
         """True if a copy from another gateway shows that the client confirmed a later redirect there."""
-        kept = self._store.get(record.client)
-        return kept is not None and obeyed_later(kept.obeyed, record.obeyed) is True
+        copy = self._store.get(record.client)
+        return copy is not None and confirmed_later(copy.last_confirmed, record.last_confirmed) is True
 
     def _is_accounted_for(self, client: ClientId) -> bool:
         """True if the client's local SAs belong to a takeover in progress or are being deleted.
@@ -507,23 +511,23 @@ class Adoption(FailoverComponent):
                 # mark: recovered-record-released
                 self._removals.release(record)
             # A gateway that returned the record may no longer be a replica, and would wait forever.
-            holders = dict.fromkeys(self._holders(record))
-            kept = self._store.peek(record.client)
-            if kept is not None and kept.epoch > record.epoch:
+            replicas = dict.fromkeys(self._replicas_of(record))
+            copy = self._store.peek(record.client)
+            if copy is not None and copy.epoch > record.epoch:
                 # The new owner may not know every gateway that has a copy from us.
-                ownership = Ownership.of(kept.unpack())
-                for name in holders:
+                ownership = Ownership.of(copy.unpack())
+                for name in replicas:
                     taken.setdefault(name, []).append(ownership)
                 # The announcement is sent only once.
                 # mark: earlier-instances-copies-dropped
-                self._replicator.drop_superseded(record, holders, kept.owner)
+                self._replicator.drop_superseded(record, replicas, copy.owner)
                 continue
             if record.epoch.counter:
                 # Epoch 0 marks a record returned by the client's new owner, which already serves it.
-                self._replicator.release(record.client, holders)
+                self._replicator.release(record.client, replicas)
                 self._relays.released(record)
                 self._released_at[record.state.ike_sa.local.address] = record.replicas
-            for name in holders:
+            for name in replicas:
                 released.setdefault(name, []).append(RecordVersion.of(record))
         for name, ownerships in taken.items():
             for told in in_parts(ownerships) if name in self._keyring else ():
@@ -532,30 +536,30 @@ class Adoption(FailoverComponent):
             for part in in_parts(versions) if name in self._keyring else ():
                 self._outbox.send(name, ReleaseRecords(versions=part))
 
-    def _holders(self, record: ClientRecord) -> tuple[GatewayName, ...]:
+    def _replicas_of(self, record: ClientRecord) -> tuple[GatewayName, ...]:
         """The gateways that returned the record, and the replicas that the record lists."""
-        keepers = self._recall.take_keepers(record.client) if self._recall is not None else ()
-        return (*keepers, *(holder.gateway for holder in record.replicas))
+        keepers = self._requester.take_keepers(record.client) if self._requester is not None else ()
+        return (*keepers, *(replica.gateway for replica in record.replicas))
 
     def _drop_everywhere(self, record: ClientRecord) -> None:
-        for name in dict.fromkeys(self._holders(record)):
+        for name in dict.fromkeys(self._replicas_of(record)):
             if name in self._keyring:
                 self._outbox.send(name, DropRecords(versions=(RecordVersion.of(record),)))
 
 
 def _awaits_reclaim(context: ClientContext) -> bool:
     """True if the client has not answered us since another gateway may have served it."""
-    return context.ended_call is not None or (context.window is not None and context.window.is_reclaim)
+    return context.ended_redirect is not None or (context.window is not None and context.window.is_reclaim)
 
 
-def _was_found(context: ClientContext) -> bool:
+def _was_adopted(context: ClientContext) -> bool:
     """True if the previous instance may have left this client here, with or without a record.
 
     A client that has just connected briefly looks the same, but reclaiming it is harmless.
     """
     record = context.record
-    is_without_record = record.state.is_bare or record.found_ike_sa == context.ike_sa.spis
-    return is_without_record or context.installed.found_ns is not None
+    is_without_record = record.state.is_bare or record.adopted_ike_sa == context.ike_sa.spis
+    return is_without_record or context.installed.adopted_ns is not None
 
 
 def clients_named_in(message: StateMessage) -> tuple[ClientId, ...]:

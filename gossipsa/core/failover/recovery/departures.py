@@ -85,7 +85,7 @@ class Departures(FailoverComponent):
         self._lanes.hold_back(record.client)
         self._progress_ns = now_ns
 
-    def handed_over(self, record: ClientRecord, target: Rival, now_ns: int) -> None:
+    def switched_over(self, record: ClientRecord, target: Rival, now_ns: int) -> None:
         self.begin(record, now_ns)
         self._departures.succeeded(record.client, target)
 
@@ -224,8 +224,8 @@ class Departures(FailoverComponent):
         return RecordCopy(record=record)
 
     def _own_copy(self, client: ClientId) -> ClientRecord | None:
-        kept = self._store.peek(client)
-        return self._store.get(client) if kept is not None and kept.epoch.boot == self._me.boot else None
+        copy = self._store.peek(client)
+        return self._store.get(client) if copy is not None and copy.epoch.boot == self._me.boot else None
 
     def _store_with(self, record: ClientRecord, replicas: Iterable[GatewayInstance]) -> ClientRecord:
         record = replace(record, replicas=tuple(replicas), sequence=record.sequence + 1)

@@ -165,4 +165,4 @@ class Imports(FailoverComponent):
         return self._last_resort.reconnect(context, why, applies=self.is_failing, now_ns=now_ns)
 
     def _standbys(self, context: ClientContext) -> list[GatewayInstance]:
-        return [each for each in context.owned.takers() if not context.owned.copies[each].is_unchecked]
+        return [each for each in context.owned.standbys() if not context.owned.copies[each].is_unchecked]

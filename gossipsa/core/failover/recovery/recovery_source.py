@@ -32,7 +32,7 @@ class RecoverySource(FailoverComponent):
         Args:
             live: the number of live gateways. In a small mesh, the restarted gateway asks everyone instead.
         """
-        owner = self._peers.holder(name)
+        owner = self._peers.instance(name)
         if owner is None or live < RETURNED_UNASKED_MIN or not (len(self._store) or len(self._replicator)):
             return
         records: list[ClientRecord] = []
@@ -43,7 +43,7 @@ class RecoverySource(FailoverComponent):
         if records:
             self._return(name, records, following=shard)
 
-    def hear_recall(self, sender: GatewayInstance, shard: int) -> None:
+    def hear_request(self, sender: GatewayInstance, shard: int) -> None:
         """Answer a restarted owner's request for its records, starting at `shard`."""
         records, following = self._part_for(sender, shard)
         self._return(sender.gateway, records, following=following)
@@ -63,11 +63,11 @@ class RecoverySource(FailoverComponent):
                 continue
             if len(records) >= _RETURNED_AT_ONCE or looked_at >= _SCAN_BATCH:
                 return records, each
-            kept = self._store.clients_of_shard(owner.gateway, each)
+            copied = self._store.clients_of_shard(owner.gateway, each)
             owned = self._replicator.owned_in(each)
-            looked_at += len(kept) + len(owned)
-            looked_at += _COST_OF_DEFERRED * sum(client in self._contexts.deferred for client in kept)
-            records += self._kept_for(owner, kept)
+            looked_at += len(copied) + len(owned)
+            looked_at += _COST_OF_DEFERRED * sum(client in self._contexts.deferred for client in copied)
+            records += self._copies_for(owner, copied)
             records += self._taken_from(owner.gateway, owned)
             orphans = [client for name in dead for client in self._store.clients_of_shard(name, each)]
             looked_at += _COST_OF_DEFERRED * len(orphans)
@@ -81,17 +81,17 @@ class RecoverySource(FailoverComponent):
         for part in parts:
             self._outbox.send(name, ReturnRecords(records=part, last=part is parts[-1], following=following))
 
-    def _kept_for(self, owner: GatewayInstance, clients: Iterable[ClientId]) -> Iterator[ClientRecord]:
+    def _copies_for(self, owner: GatewayInstance, clients: Iterable[ClientId]) -> Iterator[ClientRecord]:
         """Our copies of the records of the owner's earlier instances.
 
         That includes the clients that we are taking over. The owner may still serve them, and would replace
         our copies with records that lack the keys of the CHILD_SAs.
         """
         for client in clients:
-            kept = self._store.peek(client)
+            copy = self._store.peek(client)
             self._contexts.detach(client)
-            if kept is not None and kept.epoch.boot != owner.boot:
-                yield kept.unpack()
+            if copy is not None and copy.epoch.boot != owner.boot:
+                yield copy.unpack()
 
     def _taken_from(self, name: GatewayName, clients: Iterable[OwnedRecord]) -> Iterator[ClientRecord]:
         """Records of our clients that once belonged to this gateway.
@@ -102,7 +102,7 @@ class RecoverySource(FailoverComponent):
         for owned in clients:
             context = self._contexts.ours(owned.record.client) if name in owned.record.former_owners else None
             if context is not None:
-                yield self._as_served_by(name, context.whereabouts.taken or context.record)
+                yield self._as_served_by(name, context.evidence.taken or context.record)
 
     def _is_dead(self, name: GatewayName) -> bool:
         return name != self._me.gateway and not self._peers.is_live(name)
@@ -113,9 +113,9 @@ class RecoverySource(FailoverComponent):
         Without a record, the gateway would at once rekey what its IKE daemon still has, with a message ID
         that the dead owner has used. charon deletes the IKE_SA when it gets the client's cached response.
         """
-        for kept in filter(None, map(self._store.peek, clients)):
-            is_at_address = self._advertised_addresses.is_service_address(kept.address)
-            if is_at_address and name in (record := kept.unpack()).former_owners:
+        for copy in filter(None, map(self._store.peek, clients)):
+            is_at_address = self._advertised_addresses.is_service_address(copy.address)
+            if is_at_address and name in (record := copy.unpack()).former_owners:
                 yield record
 
     def _as_served_by(self, name: GatewayName, record: ClientRecord) -> ClientRecord:

@@ -126,7 +126,7 @@ class DroppedPackets(FailoverComponent):
             return
         counters = record.counters_of(child.outbound_spi)
         window = counters.received if counters else 0
-        closed = (each.received for each in context.whereabouts.closed if each.inbound_spi == sample.spi)
+        closed = (each.received for each in context.evidence.closed if each.inbound_spi == sample.spi)
         series = self._series.get(sample.spi) or _Series(now_ns)
         floor = max(sample.accepted if sample.has_sa else window, series.sequence, *closed)
         sequence = _number_of(sample, near=floor)

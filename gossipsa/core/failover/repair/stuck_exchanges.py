@@ -44,7 +44,7 @@ class StuckExchanges(FailoverComponent):
 
     def hear_request(self, context: ClientContext, header: Header, data: bytes, now_ns: int) -> None:
         """Only a retransmission is authenticated, which spares all other requests a key derivation."""
-        ike_sa, evidence = context.ike_sa, context.whereabouts
+        ike_sa, evidence = context.ike_sa, context.evidence
         is_repeated, evidence.asked_id = evidence.asked_id == header.message_id, header.message_id
         is_open = is_repeated and header.message_id >= ike_sa.message_id_responder
         if not self._ike_daemon.is_running or self._ike_daemon.is_importing or now_ns < self._late_until_ns:
@@ -87,7 +87,7 @@ class StuckExchanges(FailoverComponent):
             context = self._contexts.ours(self._replicator.index.with_ike_sa(spis))
             if context is None or context.ike_sa.spis != spis:
                 continue
-            evidence, ids = context.whereabouts, context.window
+            evidence, ids = context.evidence, context.window
             if not evidence.is_heard_since(now_ns - AWAKE_NS) or (ids is not None and ids.is_in_sync):
                 continue
             since_ns = self._awake_ns[spis] = max(asked_ns, before.get(spis, now_ns - _S))

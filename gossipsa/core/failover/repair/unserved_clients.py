@@ -40,7 +40,7 @@ _STUCK_MAX = 16
 """More stuck exchanges than this point to an overload or to the network, which repairs would not help."""
 
 
-class _Case(msgspec.Struct):
+class _Episode(msgspec.Struct):
     evidence: Evidence
     seen_ns: int = 0
     since_ns: int | None = None
@@ -70,17 +70,17 @@ class UnservedClients(FailoverComponent):
         self._differing: dict[ClientId, int] = {}
         self._damaged: dict[ClientId, int] = {}
         """Since when the driver has reported each difference, and each damage."""
-        self._cases: dict[ClientId, _Case] = {}
+        self._episodes: dict[ClientId, _Episode] = {}
         self._read_ns = 0
         """When the previous reading arrived."""
 
     def symptom_of(self, client: ClientId) -> str:
         """Return why a client is not served, or ""."""
-        case = self._cases.get(client)
-        return case.evidence.symptom.value if case and case.since_ns is not None else ""
+        episode = self._episodes.get(client)
+        return episode.evidence.symptom.value if episode and episode.since_ns is not None else ""
 
     def symptoms(self) -> Iterator[str]:
-        return filter(None, map(self.symptom_of, filter(self._is_here, self._cases)))
+        return filter(None, map(self.symptom_of, filter(self._is_here, self._episodes)))
 
     def changed(self, context: ClientContext, before: ClientRecord | None, now_ns: int) -> None:
         """Look at the IKE daemon's report of a client."""
@@ -88,7 +88,7 @@ class UnservedClients(FailoverComponent):
         if state.uncarried and _is_protected(context):
             self._differing.setdefault(context.client, now_ns)
         if before is not None and len(state.children) < len(before.state.children):
-            has_asked = now_ns < context.whereabouts.may_delete_until_ns
+            has_asked = now_ns < context.evidence.may_delete_until_ns
             in_exchange = has_asked or self._shared.exchanges.was_asked(state.ike_sa.spis)
             self._packets.children_ended(before, state, in_exchange=in_exchange, now_ns=now_ns)
 
@@ -96,7 +96,7 @@ class UnservedClients(FailoverComponent):
         self.exchanges.hear_request(context, header, data, now_ns)
         if not is_empty(data):
             # This may be a DELETE, whose result the IKE daemon reports before or after it.
-            context.whereabouts.may_delete_until_ns = now_ns + _REPORTED_NS
+            context.evidence.may_delete_until_ns = now_ns + _REPORTED_NS
             self._packets.note_exchange(context.client, since_ns=now_ns - _REPORTED_NS)
 
     def observed(self, event: EspObserved, *, now_ns: int) -> None:
@@ -114,16 +114,16 @@ class UnservedClients(FailoverComponent):
                 found[context] = Evidence(Symptom.SET_BACK)
         for context, evidence in found.items():
             self._raise(context, evidence, now_ns)
-        for client, case in tuple(self._cases.items()):
-            if now_ns - case.seen_ns >= _FORGOTTEN_NS or not self._is_here(client):
-                del self._cases[client]
+        for client, episode in tuple(self._episodes.items()):
+            if now_ns - episode.seen_ns >= _FORGOTTEN_NS or not self._is_here(client):
+                del self._episodes[client]
             elif (ours := self._contexts.ours(client)) is not None and ours not in found:
-                self._end_if_served(ours, case, event, now_ns)
+                self._end_if_served(ours, episode, event, now_ns)
         is_general = sum(each.symptom is Symptom.IGNORED for each in found.values()) > _STUCK_MAX
         started = 0
         for context, evidence in found.items():
             if started < _AT_ONCE and not (is_general and evidence.symptom is Symptom.IGNORED):
-                started += self._repair(context, self._cases[context.client], now_ns)
+                started += self._repair(context, self._episodes[context.client], now_ns)
 
     def _is_here(self, client: ClientId) -> bool:
         return client in self._replicator or self._contexts.is_being_taken(client)
@@ -153,7 +153,7 @@ class UnservedClients(FailoverComponent):
             context = self._contexts.ours(client)
             if context is None or not (parts := context.record.state.uncarried):
                 del self._differing[client]
-            elif context.whereabouts.is_heard_since(max(since_ns + _S, now_ns - AWAKE_NS)):
+            elif context.evidence.is_heard_since(max(since_ns + _S, now_ns - AWAKE_NS)):
                 is_whole = not all(each.inbound_spi for each in parts)
                 yield context, Evidence(Symptom.NO_IKE_SA if is_whole else Symptom.DIFFERS)
         if self._ike_daemon.is_importing or not self._ike_daemon.is_running or event.has_ike_overflow:
@@ -168,11 +168,11 @@ class UnservedClients(FailoverComponent):
         self._damaged = {client: self._damaged.get(client, now_ns) for client in sorted(event.damaged)}
         for context in filter(None, map(self._contexts.ours, self._damaged)):
             # A client that has just fallen asleep cannot answer the rekey that replaces its SA.
-            if context.whereabouts.is_heard_since(max(self._damaged[context.client] - _S, now_ns - AWAKE_NS)):
+            if context.evidence.is_heard_since(max(self._damaged[context.client] - _S, now_ns - AWAKE_NS)):
                 yield context, Evidence(Symptom.NO_SA)
         for context, evidence in self._packets.take(event, now_ns):
             self._notifications.packet_dropped(context, now_ns)
-            context.whereabouts.dropped_ns = now_ns
+            context.evidence.dropped_ns = now_ns
             if evidence is not None:
                 yield context, evidence
         for context in filter(None, map(self._contexts.ours, sorted(event.refused))):
@@ -192,45 +192,54 @@ class UnservedClients(FailoverComponent):
         return is_here and not context.installed.is_lost and _is_protected(context)
 
     def _raise(self, context: ClientContext, evidence: Evidence, now_ns: int) -> None:
-        case = self._cases.setdefault(context.client, _Case(evidence))
-        case.evidence, case.seen_ns = evidence, now_ns
-        if case.since_ns is None:
-            case.since_ns, case.repair = now_ns, ""
+        episode = self._episodes.setdefault(context.client, _Episode(evidence))
+        episode.evidence, episode.seen_ns = evidence, now_ns
+        if episode.since_ns is None:
+            episode.since_ns, episode.repair = now_ns, ""
             self._outbox.report("client-not-served", client=context.client, detail=evidence.symptom.value)
 
-    def _end_if_served(self, context: ClientContext, case: _Case, event: EspObserved, now_ns: int) -> None:
-        state, child = context.record.state, case.evidence.child
-        if case.since_ns is None or context.client in self._differing or context.installed.unusable:
+    def _end_if_served(
+        self, context: ClientContext, episode: _Episode, event: EspObserved, now_ns: int
+    ) -> None:
+        state, child = context.record.state, episode.evidence.child
+        if episode.since_ns is None or context.client in self._differing or context.installed.unusable:
             return
-        if case.evidence.symptom is Symptom.SET_BACK:
-            is_served, case.repair = not is_blocked(context), "a rekey"
-        elif case.evidence.symptom is Symptom.IGNORED:
-            is_served = context.whereabouts.is_heard_since(case.seen_ns)
+        if episode.evidence.symptom is Symptom.SET_BACK:
+            is_served, episode.repair = not is_blocked(context), "a rekey"
+        elif episode.evidence.symptom is Symptom.IGNORED:
+            is_served = context.evidence.is_heard_since(episode.seen_ns)
         else:
             concerned = (each for each in state.children if child is None or each.name == child.name)
             is_served = any(each.inbound_spi in event.accepted for each in concerned)
         if is_served:
-            how = f"after {case.repair}" if case.repair else "without a repair"
-            detail = f"{how}, {round((now_ns - case.since_ns) / _S)} s after the alarm"
+            how = f"after {episode.repair}" if episode.repair else "without a repair"
+            detail = f"{how}, {round((now_ns - episode.since_ns) / _S)} s after the alarm"
             self._outbox.report("client-served-again", client=context.client, detail=detail)
-            case.since_ns = None
+            episode.since_ns = None
 
-    def _repair(self, context: ClientContext, case: _Case, now_ns: int) -> bool:
-        if case.repairs >= REPAIRS_MAX or (case.repairs and now_ns < case.repaired_ns + _REPAIR_NS):
+    def _repair(self, context: ClientContext, episode: _Episode, now_ns: int) -> bool:
+        if episode.repairs >= REPAIRS_MAX or (episode.repairs and now_ns < episode.repaired_ns + _REPAIR_NS):
             return False
         if self._is_busy(context):
             return False
-        if context.owned.is_presumed and (sample := case.evidence.sample) is not None:
+        if context.owned.is_presumed and (sample := episode.evidence.sample) is not None:
             # Its former owner may have accepted these packets. Only an answer shows that the client is here.
             self._quiet.ask_at(context, sample, now_ns)
             return False
-        if repair := self._repairs.start(context, case.evidence, is_first=not case.repairs, now_ns=now_ns):
-            case.repairs, case.repaired_ns, case.repair = case.repairs + 1, now_ns, repair
+        if repair := self._repairs.start(
+            context, episode.evidence, is_first=not episode.repairs, now_ns=now_ns
+        ):
+            episode.repairs, episode.repaired_ns, episode.repair = episode.repairs + 1, now_ns, repair
         return bool(repair)
 
     def _is_busy(self, context: ClientContext) -> bool:
         """True while a move, a conflict or an import can explain the evidence, and may cure it."""
-        if context.state is not State.OURS or context.is_contested or context.open_call or context.ended_call:
+        if (
+            context.state is not State.OURS
+            or context.is_contested
+            or context.open_redirect
+            or context.ended_redirect
+        ):
             return True
         if self._ike_daemon.is_importing or not self._ike_daemon.is_running:
             return True
@@ -253,7 +262,7 @@ def _may_have_other_keys(context: ClientContext, now_ns: int) -> bool:
 
     Its liveness checks say nothing about that.
     """
-    seen = context.whereabouts
+    seen = context.evidence
     arrived_ns = max(seen.first_heard_ns or seen.heard_ns or 0, seen.reclaimed_ns)
     if not context.record.former_owners or now_ns - max(arrived_ns, seen.accepted_ns) < AWAKE_NS:
         return False

@@ -304,7 +304,7 @@ class AdvertisedAddresses:
     def _own_for(self, remote: Endpoint) -> IpAddress | None:
         return next((own for own in self.local if own.version == remote.address.version), None)
 
-    def of_takers(self, owned: OwnedRecord) -> tuple[IpAddress, ...]:
+    def of_standbys(self, owned: OwnedRecord) -> tuple[IpAddress, ...]:
         """The addresses from which standbys would redirect one of our clients, the most likely first.
 
         Empty for a client of a service address, whose gateway address does not change.
@@ -312,8 +312,8 @@ class AdvertisedAddresses:
         record = owned.record
         if self.is_service_address(record.state.ike_sa.local.address):
             return ()
-        able = [holder for holder in record.replicas if holder not in owned.refusals]
-        return tuple(address for holder in able for address in self._peers.ike_addresses(holder.gateway))
+        able = [replica for replica in record.replicas if replica not in owned.refusals]
+        return tuple(address for replica in able for address in self._peers.ike_addresses(replica.gateway))
 
     def besides(self, address: IpAddress, record: ClientRecord) -> tuple[IpAddress, ...]:
         """Our and the replicas' addresses to advertise to a client, except the redirect's source `address`.
@@ -325,9 +325,9 @@ class AdvertisedAddresses:
             group = self._places.group_of(address)
             return tuple(each for each in group if each.version != address.version)[:_ADDRESSES_MAX]
         found = dict.fromkeys(self.own)
-        for holder in record.replicas:
-            if holder.gateway != self._me and self._peers.is_live(holder.gateway):
-                found.update(dict.fromkeys(self._peers.ike_addresses(holder.gateway)))
+        for replica in record.replicas:
+            if replica.gateway != self._me and self._peers.is_live(replica.gateway):
+                found.update(dict.fromkeys(self._peers.ike_addresses(replica.gateway)))
         public = replace_by_family((address,), self.own)[0] if address in self._translated else address
         found.pop(public, None)
         return tuple(found)[:_ADDRESSES_MAX]

@@ -58,7 +58,7 @@ class TakeoverAttempt:
     """The epoch under which this gateway claims the client, and owns it once the client answers."""
     promised: Epoch
     """The highest epoch that another replica is known to have claimed. Initially `base`."""
-    is_brought: bool
+    is_from_ticket: bool
     """True if the record came from the client's ticket."""
     ranges: dict[int, NumberRange] = field(default_factory=dict)
     """The sequence numbers that this gateway will use, by outbound SPI."""
@@ -150,7 +150,7 @@ class TakeoverAttempt:
     @classmethod
     def of(cls, record: ClientRecord | PackedRecord) -> TakeoverAttempt:
         """Return a new attempt to take over `record`."""
-        return cls(record.owner, record.epoch, record.epoch, record.epoch, record.is_brought)
+        return cls(record.owner, record.epoch, record.epoch, record.epoch, record.is_from_ticket)
 
     @property
     def takes_turns(self) -> bool:
@@ -160,7 +160,7 @@ class TakeoverAttempt:
     @property
     def may_be_overtaken(self) -> bool:
         """True if gateways other than the record's replicas may hold a newer version of it."""
-        return self.released or self.is_brought or self.has_lost_rival or self.held_until_ns is not None
+        return self.released or self.is_from_ticket or self.has_lost_rival or self.held_until_ns is not None
 
     @classmethod
     def with_consent(cls, record: ClientRecord) -> TakeoverAttempt:

@@ -3,8 +3,9 @@
 A `ClientContext` is divided into regions, each a class that answers one question:
 
     Who owns the client?               `state` (states.py); `attempt` during a takeover, `owned` while this
-                                       gateway is the owner, `handover` during a move. `whereabouts`,
-                                       `open_call`, `ended_call` and `claims` track competing gateways.
+                                       gateway is the owner, `move` during a move. `evidence`,
+                                       `open_redirect`, `ended_redirect` and `claims` track competing
+                                       gateways.
     What is installed locally?         `installed`
     Which IKE requests are expected?   `ike_window`
 
@@ -59,7 +60,7 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
     """The former owner's record at the time of the takeover. That gateway may still have its SAs."""
     former: GatewayInstance | None = None
     """The former owner, until it has sent its kernel's last sequence numbers."""
-    called_ns: int = 0
+    reclaim_ended_ns: int = 0
     """When the last reclaim of the client ended."""
     stayed_ns: int | None = None
     """When a switchover or a reclaim last ended with the client still here."""
@@ -127,12 +128,12 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
 class ForeignRedirect(msgspec.Struct, frozen=True):
     """A redirect that another gateway sent to the client, because it had declared this gateway dead."""
 
-    taker: GatewayInstance
+    redirector: GatewayInstance
     next_message_id: int
     """The message ID that the client expects next, as far as the other gateway knew."""
     ended_ns: int = 0
     """When the other gateway gave the client up, or was lost."""
-    was_told: bool = True
+    was_sent: bool = True
     """False if the other gateway sent no redirect, and only received a request from the client. A roaming
     client tries all gateway addresses that it knows, and stays with the one that answers."""
 
@@ -140,7 +141,7 @@ class ForeignRedirect(msgspec.Struct, frozen=True):
 class OthersClaims(msgspec.Struct, eq=False):
     """The claims granted to other replicas since the owner last raised a ceiling or the epoch changed.
 
-    `TakerNumbers` uses them to disregard the ceilings of claims that ended without any packet being sent.
+    `TakeoverNumbers` uses them to disregard the ceilings of claims that ended without any packet being sent.
     """
 
     epoch: Epoch
@@ -188,7 +189,7 @@ class Installed(msgspec.Struct, gc=False):
     """True if the IKE daemon has restarted since the client was installed."""
 
     # While this gateway owns the client.
-    found_ns: int | None = None
+    adopted_ns: int | None = None
     """When the client was adopted from the previous instance. None if it was not."""
     is_lost: bool = False
     """True if neither the IKE daemon nor the kernel serves the client any more (rule J1)."""
@@ -239,7 +240,7 @@ class Installed(msgspec.Struct, gc=False):
         del self.raising[outbound_spi]
 
     def end_ownership(self) -> None:
-        self.found_ns = self.raising = None
+        self.adopted_ns = self.raising = None
         self.is_lost, self.owes_child, self.unusable = False, False, frozenset()
         self.activated()
 
@@ -380,16 +381,16 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
 
     client: ClientId
 
-    state: State = State.KEPT
+    state: State = State.REPLICA
     cause: Event = Event.DISOWNED
     """The event that led to `state`."""
     in_takeover: TakeoverAttempt | None = None
     in_ownership: OwnedRecord | None = None
     in_move: Move | None = None
-    whereabouts: OwnershipEvidence = msgspec.field(default_factory=OwnershipEvidence)
-    open_call: ForeignRedirect | None = None
+    evidence: OwnershipEvidence = msgspec.field(default_factory=OwnershipEvidence)
+    open_redirect: ForeignRedirect | None = None
     """Another gateway's redirect whose outcome that gateway has not reported yet."""
-    ended_call: ForeignRedirect | None = None
+    ended_redirect: ForeignRedirect | None = None
     """Another gateway's abandoned redirect, which a reclaim has yet to undo."""
     claims: OthersClaims | None = None
     twin: ClientRecord | None = None
@@ -406,7 +407,7 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
         return self.in_takeover
 
     @property
-    def handover(self) -> Move:
+    def move(self) -> Move:
         assert self.in_move is not None
         return self.in_move
 
@@ -432,12 +433,12 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
         After the client has roamed, this can be newer than the IKE daemon's view: the IKE daemon may be
         waiting for a response, or ignoring the client's requests.
         """
-        known, heard_at = self.ike_sa.remote, self.whereabouts.heard_at
+        known, heard_at = self.ike_sa.remote, self.evidence.heard_at
         return heard_at[0] if heard_at is not None and heard_at[1] == known else known
 
     def note_heard_at(self, source: Endpoint) -> None:
         """Use `source` as the client's address until the IKE daemon reports another one."""
-        self.whereabouts.heard_at = (source, self.ike_sa.remote)
+        self.evidence.heard_at = (source, self.ike_sa.remote)
 
     @property
     def window(self) -> MessageIds | None:
@@ -490,7 +491,7 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
 
     @property
     def is_contested(self) -> bool:
-        return self.whereabouts.contest is not None
+        return self.evidence.contest is not None
 
     @property
     def is_leaving(self) -> bool:
@@ -500,7 +501,7 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
     @property
     def is_remembered(self) -> bool:
         """True if the context holds facts that a later takeover or ownership would need."""
-        return bool(self.open_call or self.ended_call or self.claims or self.installed.released)
+        return bool(self.open_redirect or self.ended_redirect or self.claims or self.installed.released)
 
     def end_what_is_over(self) -> None:
         """Discard the state of a takeover or a move that has ended."""
@@ -513,12 +514,12 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
     def end_ownership(self) -> None:
         """Discard the ownership state, which is kept across consecutive epochs of this gateway."""
         self.in_ownership = self.ike_window = None
-        self.whereabouts = OwnershipEvidence()
+        self.evidence = OwnershipEvidence()
         self.installed.end_ownership()
 
-    def take_ended_call(self) -> ForeignRedirect | None:
-        call, self.ended_call = self.ended_call, None
-        return call
+    def take_ended_redirect(self) -> ForeignRedirect | None:
+        foreign, self.ended_redirect = self.ended_redirect, None
+        return foreign
 
     def begin_claims(self, record: ClientRecord | PackedRecord) -> OthersClaims:
         """Start to track other gateways' claims, from the ceilings in `record`."""

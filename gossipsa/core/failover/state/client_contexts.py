@@ -41,7 +41,7 @@ class Due(IntEnum):
     """The timeout of the client's state: see `ClientContexts.when_waited`."""
     CONTEST = auto()
     """conflict.py: yield a contested client that has stayed silent."""
-    CALL_BACK = auto()
+    RECLAIM = auto()
     """reclaim.py: reclaim a client that has been silent since another gateway gave it up."""
     UNTAKEN = auto()
     """used_message_ids.py: run the next round of the repair."""
@@ -89,15 +89,15 @@ class Deadlines:
     def on(self, due: Due, action: Action) -> None:
         self._actions[due] = action
 
-    def set(self, due: Due, case: ClientContext, deadline_ns: int) -> None:
+    def set(self, due: Due, context: ClientContext, deadline_ns: int) -> None:
         """Set a deadline, replacing the client's earlier one of the same kind."""
-        self._timers.set((due, case), deadline_ns)
+        self._timers.set((due, context), deadline_ns)
 
-    def cancel(self, due: Due, case: ClientContext) -> None:
-        self._timers.cancel((due, case))
+    def cancel(self, due: Due, context: ClientContext) -> None:
+        self._timers.cancel((due, context))
 
-    def has(self, due: Due, case: ClientContext) -> bool:
-        return (due, case) in self._timers
+    def has(self, due: Due, context: ClientContext) -> bool:
+        return (due, context) in self._timers
 
     def next_deadline_ns(self) -> int | None:
         return self._timers.next_deadline_ns()
@@ -203,7 +203,7 @@ class ClientContexts:
     def busy_among(self, clients: Iterable[ClientId]) -> set[ClientId]:
         """Return those of the clients that are owned or being taken over."""
         known, deferred = self._contexts, self.deferred
-        return {c for c in clients if c in deferred or (c in known and known[c].state is not State.KEPT)}
+        return {c for c in clients if c in deferred or (c in known and known[c].state is not State.REPLICA)}
 
     def takeovers(self) -> Iterator[ClientContext]:
         """Iterate over the takeovers, oldest first. Takeovers that end during the iteration are skipped."""
@@ -241,18 +241,18 @@ class ClientContexts:
             client in self.kernel_only or context.installed.is_lost or context.installed.passive is not None
         )
 
-    def listen(self, case: ClientContext, *spis: IkeSpis) -> None:
+    def listen(self, context: ClientContext, *spis: IkeSpis) -> None:
         """Set the IKE_SAs whose incoming messages are passed to this takeover, replacing the earlier ones."""
-        self._by_ike_sa.replace(case.client, case.attempt.spis, spis)
-        case.attempt.spis = spis
+        self._by_ike_sa.replace(context.client, context.attempt.spis, spis)
+        context.attempt.spis = spis
 
     def listening_on(self, spis: IkeSpis) -> list[ClientContext]:
         return [self._contexts[client] for client in self._by_ike_sa.of(spis)]
 
-    def note_inbound_spis(self, case: ClientContext, *spis: int) -> None:
+    def note_inbound_spis(self, context: ClientContext, *spis: int) -> None:
         """Set the inbound SPIs that this takeover has installed, replacing the earlier ones."""
-        self._by_inbound_spi.replace(case.client, case.attempt.inbound_spis, spis)
-        case.attempt.inbound_spis = spis
+        self._by_inbound_spi.replace(context.client, context.attempt.inbound_spis, spis)
+        context.attempt.inbound_spis = spis
 
     def takeovers_with_inbound_spi(self, spi: int) -> list[ClientContext]:
         return [self._contexts[client] for client in self._by_inbound_spi.of(spi)]
@@ -270,7 +270,7 @@ class ClientContexts:
             if context.state in INSTALLED and context.installed.provisional is not None:
                 yield client, context.installed.provisional
             elif (
-                context.cause is Event.CALLED
+                context.cause is Event.REDIRECTED
                 and context.attempt.record
                 and (sent := context.attempt.redirect)
             ):
@@ -294,17 +294,17 @@ class ClientContexts:
 
     def disown(
         self,
-        case: ClientContext,
+        context: ClientContext,
         *,
         successor: GatewayName | None = None,
         is_released: bool = False,
         now_ns: int = 0,
     ) -> ClientRecord:
         """End the ownership (see `Replicator.disown`), and return this gateway's last record."""
-        record = case.record
-        self._replicator.disown(case.client, successor=successor, is_released=is_released, now_ns=now_ns)
-        case.end_ownership()
-        self._follow_ownership(case)
+        record = context.record
+        self._replicator.disown(context.client, successor=successor, is_released=is_released, now_ns=now_ns)
+        context.end_ownership()
+        self._follow_ownership(context)
         if is_released:
             self._released.append(record)
         return record
@@ -323,30 +323,30 @@ class ClientContexts:
         self.fire(context, Event.BEGUN, now_ns=now_ns)
         return context
 
-    def begin_move(self, case: ClientContext, handover: Move, event: Event, *, now_ns: int) -> None:
+    def begin_move(self, context: ClientContext, move: Move, event: Event, *, now_ns: int) -> None:
         """Start a switchover or a reclaim of a client in the state `ours`."""
-        assert case.state is State.OURS
-        case.in_move = handover
-        self.fire(case, event, now_ns=now_ns)
+        assert context.state is State.OURS
+        context.in_move = move
+        self.fire(context, event, now_ns=now_ns)
 
     # Transitions
 
-    def fire(self, case: ClientContext, event: Event, *, now_ns: int) -> None:
+    def fire(self, context: ClientContext, event: Event, *, now_ns: int) -> None:
         """Apply an event and run the new state's entry action, which may fire further events.
 
         An event that `TRANSITIONS` does not list for the current state is ignored.
         """
-        before = case.state
-        if self._step(case, event):
-            action = self._entered.get((before, case.state)) or self._entered.get((None, case.state))
+        before = context.state
+        if self._step(context, event):
+            action = self._entered.get((before, context.state)) or self._entered.get((None, context.state))
             if action is not None:
-                action(case, now_ns)
-            if case.state not in IN_TAKEOVER:
-                self._follow_ownership(case)
+                action(context, now_ns)
+            if context.state not in IN_TAKEOVER:
+                self._follow_ownership(context)
 
-    def wait(self, case: ClientContext, *, until_ns: int) -> None:
+    def wait(self, context: ClientContext, *, until_ns: int) -> None:
         """Run the current state's timeout action at `until_ns`, unless the state changes first."""
-        self.deadlines.set(Due.STATE, case, until_ns)
+        self.deadlines.set(Due.STATE, context, until_ns)
 
     def _step(self, context: ClientContext, event: Event) -> bool:
         """Make a transition without running the entry action. Return False if the event is ignored."""
@@ -391,9 +391,9 @@ class ClientContexts:
 
     # Change tracking
 
-    def note_changed(self, case: ClientContext) -> None:
+    def note_changed(self, context: ClientContext) -> None:
         """Have the joint rules examine a client although its state and owner have not changed."""
-        self._changed[case.client] = case
+        self._changed[context.client] = context
 
     def note_copied(self, client: ClientId) -> None:
         """Record that a replica has acknowledged the latest version of an owned client's record."""
@@ -411,16 +411,16 @@ class ClientContexts:
         self._changed.clear()
         return changed
 
-    def close_if_over(self, case: ClientContext) -> None:
+    def close_if_over(self, context: ClientContext) -> None:
         """Delete a context that has no pending work and nothing to remember (rule J9)."""
-        client = case.client
-        if case.state is not State.KEPT or case.is_leaving or client in self._changed:
+        client = context.client
+        if context.state is not State.REPLICA or context.is_leaving or client in self._changed:
             self._remembered.pop(client, None)
-        elif case.is_remembered:
+        elif context.is_remembered:
             self._remembered[client] = None
             if len(self._remembered) > REMEMBERED_MAX:
                 self._forget_oldest()
-        elif self._contexts.get(client) is case:
+        elif self._contexts.get(client) is context:
             self._remembered.pop(client, None)
             del self._contexts[client]
 
@@ -428,7 +428,7 @@ class ClientContexts:
         client = next(iter(self._remembered))
         del self._remembered[client]
         context = self._contexts.get(client)
-        if context is not None and context.state is State.KEPT and not context.is_leaving:
+        if context is not None and context.state is State.REPLICA and not context.is_leaving:
             del self._contexts[client]
             self._changed.pop(client, None)
-            self.deadlines.cancel(Due.CALL_BACK, context)
+            self.deadlines.cancel(Due.RECLAIM, context)

@@ -31,7 +31,7 @@ def may_contact(context: ClientContext, isolation: Isolation, *, now_ns: int) ->
         return attempt is not None and may_contact_clients_of(
             attempt.owner, isolation, are_released=attempt.released, now_ns=now_ns
         )
-    if context.whereabouts.is_heard_since(now_ns - RECENT_NS):
+    if context.evidence.is_heard_since(now_ns - RECENT_NS):
         return True
     # The survivor of a pair looks isolated too. So that stops only what would move a client: a reclaim, once
     # its first transmission has had the chance to show that clients are reachable.

@@ -69,4 +69,4 @@ class DepartureTable:
         """Note a client's owner, as named in its own record or announcement."""
         departure = self._departures.get(client)
         if departure is not None and owner.epoch > departure.record.epoch:
-            departure.successor, departure.resent_to = owner.holder, None
+            departure.successor, departure.resent_to = owner.instance, None

@@ -19,7 +19,7 @@ class Rival(msgspec.Struct, frozen=True):
 
     gateway: GatewayName
     epoch: Epoch
-    obeyed: SentRequest | None = None
+    last_confirmed: SentRequest | None = None
     """The message ID that the client expected next when it last confirmed the rival, if known."""
     connection: RecordVersion | None = None
     """The rival's record, if it has another client ID, as after the client reconnected to either gateway."""
@@ -32,7 +32,7 @@ class Rival(msgspec.Struct, frozen=True):
     """True if `connection` may be the one that the peer has abandoned."""
 
     @property
-    def holder(self) -> GatewayInstance:
+    def instance(self) -> GatewayInstance:
         return GatewayInstance(self.gateway, self.epoch.boot)
 
     def outranks(self, other: Rival | None) -> bool:
@@ -69,7 +69,7 @@ class Move:
     target: GatewayInstance
     """The gateway to which the client is offered. In a reclaim, the gateway that may have redirected it."""
     phase: Switchover | Reclaiming = field(default_factory=Switchover)
-    is_called: bool = True
+    is_redirected: bool = True
     """False for a mere liveness check: the target never redirected the client on this IKE_SA."""
     next_message_id: int = 0
     rival: Rival | None = None
@@ -92,11 +92,11 @@ class Move:
     @property
     def other(self) -> GatewayInstance:
         """The other gateway that may have the client."""
-        return self.target if self.rival is None else self.rival.holder
+        return self.target if self.rival is None else self.rival.instance
 
     def left_by(self, gateway: GatewayInstance) -> None:
         """Stop treating `gateway` as a rival because it gave the client up. Otherwise both would yield."""
-        if self.rival is not None and self.rival.holder == gateway:
+        if self.rival is not None and self.rival.instance == gateway:
             self.rival = None
 
     def meet(self, rival: Rival) -> None:

@@ -50,19 +50,19 @@ class Notices:
         """Send the owner the local kernel's last counters, so that it can advance its replay windows."""
         self._last_numbers.setdefault(owner, []).append(update)
 
-    def tell_of_call(self, case: ClientContext, owner: GatewayName, outcome: OfferOutcome) -> None:
+    def report_redirect(self, context: ClientContext, owner: GatewayName, outcome: OfferOutcome) -> None:
         """Report a takeover's outcome to the owner, with the message ID that follows the redirect."""
-        attempt = case.attempt
+        attempt = context.attempt
         next_message_id = attempt.redirect.next_message_id if attempt.redirect is not None else 0
-        self.tell_owner(owner, case.client, attempt.base, outcome, next_message_id)
+        self.tell_owner(owner, context.client, attempt.base, outcome, next_message_id)
 
-    def leave_called_to(self, case: ClientContext, owner: GatewayName) -> None:
+    def ask_to_reclaim(self, context: ClientContext, owner: GatewayName) -> None:
         """Ask the owner to reclaim a client whose takeover was aborted after a redirect was sent.
 
         The client may have followed the redirect although no response arrived.
         """
-        if case.attempt.has_sent and not case.attempt.consented:
-            self.tell_of_call(case, owner, OfferOutcome.GAVE_UP)
+        if context.attempt.has_sent and not context.attempt.consented:
+            self.report_redirect(context, owner, OfferOutcome.GAVE_UP)
 
     def leave_to(
         self, record: ClientRecord, owner: GatewayName, connection: RecordVersion | None = None

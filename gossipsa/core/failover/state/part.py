@@ -38,7 +38,7 @@ class FailoverDependencies(msgspec.Struct, frozen=True, kw_only=True):
     settings: GatewaySettings
     peers: Members
     """The other gateways."""
-    cases: ClientContexts
+    contexts: ClientContexts
     """The state and the state machine of each client."""
     replicator: Replicator
     """The records that this gateway owns."""
@@ -46,7 +46,7 @@ class FailoverDependencies(msgspec.Struct, frozen=True, kw_only=True):
     """Copies of other gateways' records."""
     ledger: LaneLedger
     """The lanes that this instance holds for each key."""
-    told_addresses: AdvertisedAddresses
+    advertised_addresses: AdvertisedAddresses
     """Chooses the gateway address at which each client is served."""
     notices: Notices
     notifications: Notifications
@@ -87,9 +87,9 @@ class FailoverComponent:
         self._ike_daemon = shared.ike_daemon
         self._replicator = shared.replicator
         self._store = shared.store
-        self._advertised_addresses = shared.told_addresses
-        self._contexts = shared.cases
-        self._deadlines = shared.cases.deadlines
+        self._advertised_addresses = shared.advertised_addresses
+        self._contexts = shared.contexts
+        self._deadlines = shared.contexts.deadlines
         self._notices = shared.notices
         self._notifications = shared.notifications
         self._backlog = shared.backlog

@@ -212,7 +212,7 @@ class Redirect:
         self._plain_answer: int | None = None
         """Message ID of the last answer without our cookie."""
         self._has_doubted = False
-        self._is_told = False
+        self._is_id_known = False
         """True once a response has revealed which message ID the client expects."""
         self.next_message_id = 0
         """The message ID that the client expects next, judging by its responses so far."""
@@ -223,8 +223,8 @@ class Redirect:
                 # A cached response with the earlier cookie would not show that the client has moved here.
                 self._requests = {message_id: {} for message_id in again._requests}
             self.next_message_id = again.next_message_id
-            if again._is_told and again._message_ids[0] >= min(self._message_ids):
-                self._is_told = True
+            if again._is_id_known and again._message_ids[0] >= min(self._message_ids):
+                self._is_id_known = True
                 self._message_ids = (again._message_ids[0], again._message_ids[0] + 1)
         self._sendings = 0
         self.answered_message_id: int | None = None
@@ -238,7 +238,7 @@ class Redirect:
         is_over = self.answered_message_id is not None or self.refusal is not None
         if is_over or self._sendings >= len(waits_ns):
             return None
-        if (tests := self.way_tests()) is not None:
+        if (tests := self.path_tests()) is not None:
             self._tests += 1
             return (tests, waits_ns[self._tests - 1]) if self._tests <= len(waits_ns) else None
         likeliest = self._message_ids[0]
@@ -252,7 +252,7 @@ class Redirect:
         self._sendings += 1
         return tuple(map(self.request, tried)), waits_ns[self._sendings - 1]
 
-    def way_tests(self) -> tuple[bytes, ...] | None:
+    def path_tests(self) -> tuple[bytes, ...] | None:
         """The path probes to send instead of requests; None if responses are known to arrive here."""
         if self._paths is None or self._paths.is_open(self.local, self.remote):
             return None
@@ -270,7 +270,7 @@ class Redirect:
 
     def await_path(self) -> bool:
         """If the exchange has ended for want of a path, keep listening for it. True if it is open now."""
-        return self.lacks_path and self._paths is not None and self.way_tests() is None
+        return self.lacks_path and self._paths is not None and self.path_tests() is None
 
     def begin_again(self) -> None:
         """Restart the retransmission schedule, because the client may have just become reachable."""
@@ -343,7 +343,7 @@ class Redirect:
         # Any response advances the expected ID, whichever gateway sent the request.
         self.next_message_id = max(self.next_message_id, message.message_id + 1)
         if message.exchange != ExchangeType.INFORMATIONAL or message.message_id not in self._requests:
-            if self._is_told:
+            if self._is_id_known:
                 self._expect(self.next_message_id)
             return False
         # A response without a cookie may be a cached one, to the dead gateway or another standby. But a
@@ -373,14 +373,14 @@ class Redirect:
 
     def _expect(self, message_id: int) -> None:
         """Try only `message_id` from now on, because the client has answered all lower IDs."""
-        if self._is_told and message_id <= self._message_ids[0]:
+        if self._is_id_known and message_id <= self._message_ids[0]:
             return
-        if not self._is_told:
+        if not self._is_id_known:
             # Allow extra transmissions only once, or endless cached responses would keep the exchange alive.
             at_most = len(self._settings.redirect_retransmit_ns)
             at_most -= self._settings.redirect_sendings_a_message_id
             self._sendings = max(0, min(self._sendings, at_most))
-        self._is_told = True
+        self._is_id_known = True
         self._message_ids = (message_id,)
 
     def request(self, message_id: int) -> bytes:

@@ -83,7 +83,7 @@ class Rekeying(FailoverComponent):
 
     def why_not_rekey(self, context: ClientContext, need: Need, *, now_ns: int) -> Wait | None:
         """Return what a rekey has to wait for, or None to request it now."""
-        evidence = context.whereabouts
+        evidence = context.evidence
         wanted_ns = evidence.rekey_wanted_ns or now_ns
         for obstacle in _OBSTACLES[need]:
             if obstacle is Obstacle.ASKING:
@@ -157,7 +157,7 @@ class Rekeying(FailoverComponent):
 
 def _pause_ns(context: ClientContext, wanted_ns: int) -> int:
     """Return until when a rekey waits for a pause in the client's requests."""
-    asked_ns, state = context.whereabouts.asked_ns, context.record.state
+    asked_ns, state = context.evidence.asked_ns, context.record.state
     if asked_ns is None or context.installed.unusable or state.is_bare or state.lacks_keys:
         return wanted_ns
     return min(asked_ns + WAKING_NS, wanted_ns + _POSTPONED_NS)

@@ -2,7 +2,7 @@
 
 Another gateway owns the client:
 
-    kept         this gateway has at most a copy of the record, and no pending work
+    replica      this gateway has at most a copy of the record, and no pending work
 
 This gateway is taking the client over (takeovers.py, claims.py, slots.py, retries.py):
 
@@ -47,7 +47,7 @@ class _Key(Enum):
 class State(_Key):
     """A client's state on this gateway. The module docstring describes each."""
 
-    KEPT = "kept"
+    REPLICA = "replica"
     WAITING = "waiting"
     CLAIMING = "claiming"
     QUEUED = "queued"
@@ -63,7 +63,8 @@ class State(_Key):
     OFFERED = "offered"
     MOVING = "moving"
     LEAVING = "leaving"
-    RECALLING = "recalling"
+    RECLAIMING = "recalling"
+    """The value is a role in the status."""
 
 
 class Event(_Key):
@@ -89,7 +90,7 @@ class Event(_Key):
     """The owner asked for a switchover, so no claim is needed."""
     FORWARDED = "forwarded"
     """The client was claimed in a group, and its prepared SAs were sent to the kernel."""
-    CALLED = "called"
+    REDIRECTED = "redirected"
     """The client was claimed in a group, and has not confirmed the redirect of the burst."""
     CLAIM_WON = "claim won"
     CLAIM_DEFERRED = "claim deferred"
@@ -130,22 +131,22 @@ class Event(_Key):
     """A takeover begins from a later owner's copy, which ends the move."""
 
 
-_ABORT_BEFORE_INSTALL = {Event.OWNER_ALIVE: State.KEPT, Event.SUPERSEDED: State.KEPT}
+_ABORT_BEFORE_INSTALL = {Event.OWNER_ALIVE: State.REPLICA, Event.SUPERSEDED: State.REPLICA}
 """Transitions that end a takeover while nothing is installed for it."""
-_ABORT_MOVE = {Event.DISOWNED: State.KEPT, Event.INTERRUPTED: State.OURS}
+_ABORT_MOVE = {Event.DISOWNED: State.REPLICA, Event.INTERRUPTED: State.OURS}
 """Transitions that end a move for an outside reason."""
 
 TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
-    State.KEPT: {
+    State.REPLICA: {
         Event.BEGUN: State.WAITING,
         Event.OWNED: State.OURS,
     },
     State.WAITING: {
         Event.TURN_CAME: State.CLAIMING,
-        Event.ABANDONED: State.KEPT,
+        Event.ABANDONED: State.REPLICA,
         Event.OWNER_CONSENTED: State.QUEUED,
         Event.FORWARDED: State.INSTALLING,
-        Event.CALLED: State.REDIRECTING,
+        Event.REDIRECTED: State.REDIRECTING,
         Event.OUTBID: State.YIELDED,
         **_ABORT_BEFORE_INSTALL,
     },
@@ -205,15 +206,15 @@ TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
         Event.RETRY_DUE: State.WAITING,
         Event.CLIENT_SPOKE: State.WAITING,
         Event.OUTBID: State.YIELDED,
-        Event.ABANDONED: State.KEPT,
+        Event.ABANDONED: State.REPLICA,
         **_ABORT_BEFORE_INSTALL,
     },
     State.OURS: {
         Event.MOVE_WANTED: State.CHOSEN,
-        Event.GAVE_UP: State.RECALLING,
+        Event.GAVE_UP: State.RECLAIMING,
         # The client was adopted after a restart, but a later owner's copy exists. A redirect decides.
         Event.BEGUN: State.WAITING,
-        Event.DISOWNED: State.KEPT,
+        Event.DISOWNED: State.REPLICA,
     },
     State.CHOSEN: {
         Event.SLOT_FREE: State.OFFERED,
@@ -224,24 +225,24 @@ TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
     State.OFFERED: {
         Event.ACCEPTED: State.MOVING,
         Event.REFUSED: State.OURS,
-        Event.GAVE_UP: State.RECALLING,
-        Event.TARGET_LOST: State.RECALLING,
+        Event.GAVE_UP: State.RECLAIMING,
+        Event.TARGET_LOST: State.RECLAIMING,
         Event.TAKEN: State.LEAVING,
         **_ABORT_MOVE,
     },
     State.MOVING: {
-        Event.GAVE_UP: State.RECALLING,
-        Event.TARGET_LOST: State.RECALLING,
+        Event.GAVE_UP: State.RECLAIMING,
+        Event.TARGET_LOST: State.RECLAIMING,
         Event.TAKEN: State.LEAVING,
         **_ABORT_MOVE,
     },
     State.LEAVING: {
-        Event.SERVING: State.KEPT,
-        Event.TARGET_LOST: State.KEPT,
-        Event.INTERRUPTED: State.KEPT,
+        Event.SERVING: State.REPLICA,
+        Event.TARGET_LOST: State.REPLICA,
+        Event.INTERRUPTED: State.REPLICA,
     },
     # TAKEN is ignored here. If the target turns out to own the client, the client's response decides.
-    State.RECALLING: {
+    State.RECLAIMING: {
         Event.ANSWERED: State.OURS,
         Event.UNANSWERED: State.OURS,
         **_ABORT_MOVE,
@@ -262,4 +263,4 @@ IN_TAKEOVER = PAST_CLAIM | {State.WAITING, State.CLAIMING, State.YIELDED, State.
 AT_TARGET = frozenset({State.OFFERED, State.MOVING})
 """States in which the target has this gateway's consent to own the client."""
 
-IN_MOVE = AT_TARGET | {State.CHOSEN, State.LEAVING, State.RECALLING}
+IN_MOVE = AT_TARGET | {State.CHOSEN, State.LEAVING, State.RECLAIMING}

@@ -80,8 +80,8 @@ class FinalStates(FailoverComponent):
     def hear(self, sender: GatewayInstance, message: TellFinalStates, *, now_ns: int) -> None:
         """The address may still be on its way: with trap policies, it follows the releases."""
         for state in message.states:
-            kept = self._store.peek(state.client)
-            if state.epoch.boot == sender.boot and kept is not None and kept.epoch == state.epoch:
+            copy = self._store.peek(state.client)
+            if state.epoch.boot == sender.boot and copy is not None and copy.epoch == state.epoch:
                 self._received[state.client] = state, now_ns
 
     def every_second(self, *, now_ns: int) -> None:
@@ -90,10 +90,10 @@ class FinalStates(FailoverComponent):
 
     def _applies(self, state: FinalState) -> bool:
         """False once another gateway can have served the client."""
-        kept = self._store.peek(state.client)
-        if kept is None or kept.epoch != state.epoch:
+        copy = self._store.peek(state.client)
+        if copy is None or copy.epoch != state.epoch:
             return False
-        return bool(self._advertised_addresses.is_address_here(kept.address))
+        return bool(self._advertised_addresses.is_address_here(copy.address))
 
     def committed(self, context: ClientContext) -> None:
         """Take over the ages of a client's keys, and report why a planned move was not silent."""
@@ -112,7 +112,7 @@ class FinalStates(FailoverComponent):
 
 def _symptom(context: ClientContext, now_ns: int) -> str:
     """An exact copy would inherit a wrong replay window, without the evidence against it."""
-    dropped_ns = context.whereabouts.dropped_ns
+    dropped_ns = context.evidence.dropped_ns
     is_recent = dropped_ns is not None and now_ns - dropped_ns < _DROPPED_NS
     return "its former owner's kernel has dropped some of its packets" if is_recent else ""
 
@@ -136,7 +136,12 @@ def _doubt(context: ClientContext, stop: Stop) -> str:
         return "its record differs from its real SAs"
     if record.presumed is not None:
         return "it has not answered since an earlier takeover"
-    if context.state is not State.OURS or context.is_contested or context.open_call or context.ended_call:
+    if (
+        context.state is not State.OURS
+        or context.is_contested
+        or context.open_redirect
+        or context.ended_redirect
+    ):
         return "another gateway had claimed it"
     if ids is None:
         return ""

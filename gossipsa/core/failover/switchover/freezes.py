@@ -90,13 +90,13 @@ class Freezes:
         """Freeze a client as soon as it is idle. The freeze ends with its switchover."""
         if not self._can_freeze:
             return Readiness.UNFROZEN
-        may_wait = not self.is_urgent and now_ns < context.handover.switchover.began_ns + CLIENT_WAIT_NS
+        may_wait = not self.is_urgent and now_ns < context.move.switchover.began_ns + CLIENT_WAIT_NS
         if may_wait and not self.exchanges.is_idle(context.record, now_ns=now_ns):
             # The exchange may have begun just before the filter took effect.
             self.thaw(context)
             return Readiness.NOT_YET
         freeze = self._freeze(context, now_ns)
-        freeze.has_queued_rekey = context.whereabouts.rekey == SentRequest(
+        freeze.has_queued_rekey = context.evidence.rekey == SentRequest(
             spis=context.ike_sa.spis, message_id=context.ike_sa.message_id_responder
         )
         if freeze.has_failed:

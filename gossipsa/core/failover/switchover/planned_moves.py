@@ -15,7 +15,7 @@ from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.contact import RECENT_NS
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.states import State
-from gossipsa.core.failover.switchover.switchovers import Handovers
+from gossipsa.core.failover.switchover.switchovers import Switchovers
 from gossipsa.core.failover.switchover.targets import is_target
 from gossipsa.core.failover.takeover.last_resort import LastResort
 from gossipsa.core.model.inputs import MoveClient
@@ -53,12 +53,12 @@ class PlannedMoves(FailoverComponent):
         self,
         shared: FailoverDependencies,
         *,
-        handovers: Handovers,
+        switchovers: Switchovers,
         last_resort: LastResort,
         departures: Departures,
     ) -> None:
         super().__init__(shared)
-        self._handovers = handovers
+        self._switchovers = switchovers
         self._last_resort = last_resort
         self._departures = departures
         self.reconnects = False
@@ -73,7 +73,7 @@ class PlannedMoves(FailoverComponent):
         self._patient_until_ns = 0
         """Until when the drain waits for a standby to check its copy."""
         self._back_since_ns: dict[GatewayName, int] = {}
-        self._returning: deque[ClientId] = deque()
+        self._failing_back: deque[ClientId] = deque()
         self._unsearched: deque[ClientId] = deque()
         self._due_ns: int | None = None
         self._requests: dict[ClientId, tuple[GatewayName | None, int]] = {}
@@ -85,10 +85,10 @@ class PlannedMoves(FailoverComponent):
         self._is_draining = draining
         self._is_empty = False
         self._patient_until_ns = now_ns + self._settings.hold_retry_ns if draining else 0
-        self._returning.clear()
+        self._failing_back.clear()
         self._due_ns = now_ns
         if not draining:
-            self._handovers.cancel_waiting(now_ns=now_ns)
+            self._switchovers.cancel_waiting(now_ns=now_ns)
             self._replicator.dismiss_guests()
 
     def prepare_stop(self, *, is_stopping: bool, now_ns: int) -> None:
@@ -107,7 +107,7 @@ class PlannedMoves(FailoverComponent):
             context = self._contexts.ours(client)
             if context is None:
                 return
-            seen = context.whereabouts
+            seen = context.evidence
             is_awake = seen.is_heard_since(now_ns - RECENT_NS) or seen.reclaimed_ns > self._stop_began_ns
             standbys = context.owned.copies.keys() - context.owned.refusals
             is_tied = self._advertised_addresses.binds_clients(context.ike_sa.local.address)
@@ -141,7 +141,7 @@ class PlannedMoves(FailoverComponent):
             if self._is_draining:
                 self._drain(now_ns)
             elif self._settings.return_after_ns:
-                self._return(now_ns)
+                self._fail_back(now_ns)
         if self._requests and now_ns >= self._requests_due_ns:
             self._requests_due_ns = now_ns + _REQUEST_INTERVAL_NS
             self._start_requested(now_ns)
@@ -152,11 +152,15 @@ class PlannedMoves(FailoverComponent):
     @property
     def _room(self) -> int:
         """How many more switchovers may be queued."""
-        return 2 * self._moves_at_once - len(self._handovers)
+        return 2 * self._moves_at_once - len(self._switchovers)
 
     def _drain(self, now_ns: int) -> None:
         self._due_ns = now_ns + _DRAIN_INTERVAL_NS
-        if not len(self._replicator) and not len(self._handovers) and not self._departures.has_unconfirmed():
+        if (
+            not len(self._replicator)
+            and not len(self._switchovers)
+            and not self._departures.has_unconfirmed()
+        ):
             if not self._is_empty:
                 self._outbox.report("drained")
             self._is_empty = True
@@ -176,10 +180,12 @@ class PlannedMoves(FailoverComponent):
                 continue
             if self._advertised_addresses.moves_with_address(owned.record):
                 continue
-            if client not in self._replicator.immovable and self._handovers.may_try(client, now_ns=now_ns):
+            if client not in self._replicator.unprotected and self._switchovers.may_try(
+                client, now_ns=now_ns
+            ):
                 target = self._first_standby(owned, now_ns)
                 if target is not None:
-                    self._handovers.begin(client, target, now_ns=now_ns)
+                    self._switchovers.begin(client, target, now_ns=now_ns)
                     room -= 1
                 elif not self._replicator.keeps_copies:
                     # In a mesh without copies, create a temporary replica for the switchover.
@@ -189,7 +195,7 @@ class PlannedMoves(FailoverComponent):
         is_pass_complete = self._drain_position >= len(self._replicator)
         if is_pass_complete and self._stop_retry_ns is not None and now_ns >= self._stop_retry_ns:
             self._stop_retry_ns = now_ns + _STOP_RETRY_NS
-            self._handovers.forget_failures(now_ns=now_ns)
+            self._switchovers.forget_failures(now_ns=now_ns)
 
     def _reconnect(self, client: ClientId, now_ns: int) -> bool:
         """Tell a client to reconnect if it cannot be moved. Return True if that is in progress."""
@@ -199,15 +205,15 @@ class PlannedMoves(FailoverComponent):
         return self._last_resort.reconnect(context, why, applies=self._must_reconnect, now_ns=now_ns)
 
     def _must_reconnect(self, context: ClientContext) -> bool:
-        stays = context.client in self._replicator.immovable or context.client in self._handovers.declined
+        stays = context.client in self._replicator.unprotected or context.client in self._switchovers.declined
         is_idle = context.state is State.OURS and context.record.first_untaken is None
         return self.reconnects and stays and is_idle
 
     def _invite_one(self, client: ClientId) -> None:
         """Make one of the nearest gateways a replica of the client, spreading clients among them."""
-        holders = [self._peers.holder(name) for name in self._peers.live() if name != self._me.gateway]
-        fit = [holder for holder in holders if holder is not None and self._is_fit(holder)]
-        nearest = sorted(fit, key=lambda holder: self._peers.round_trip_ns(holder.gateway))[:_SHARING]
+        instances = [self._peers.instance(name) for name in self._peers.live() if name != self._me.gateway]
+        fit = [instance for instance in instances if instance is not None and self._is_fit(instance)]
+        nearest = sorted(fit, key=lambda instance: self._peers.round_trip_ns(instance.gateway))[:_SHARING]
         if nearest:
             self._replicator.invite(client, nearest[client[0] % len(nearest)])
 
@@ -216,35 +222,35 @@ class PlannedMoves(FailoverComponent):
 
         One that cannot check its copy probably lacks its IKE daemon, and is tried only as a last resort.
         """
-        standbys = owned.takers()
-        fit = [holder for holder in owned.record.replicas if holder in standbys and self._is_fit(holder)]
+        standbys = owned.standbys()
+        fit = [replica for replica in owned.record.replicas if replica in standbys and self._is_fit(replica)]
         last_resort = (
             fit[0] if fit and (now_ns >= self._patient_until_ns or self._peers.is_evacuating()) else None
         )
-        return next((holder for holder in fit if not owned.copies[holder].is_unchecked), last_resort)
+        return next((replica for replica in fit if not owned.copies[replica].is_unchecked), last_resort)
 
-    def _is_fit(self, holder: GatewayInstance) -> bool:
-        return is_target(self._peers, holder)
+    def _is_fit(self, instance: GatewayInstance) -> bool:
+        return is_target(self._peers, instance)
 
-    def _return(self, now_ns: int) -> None:
+    def _fail_back(self, now_ns: int) -> None:
         """Fail back clients whose home gateway is healthy: one for each interval, or as many as fit."""
-        if not self._returning:
+        if not self._failing_back:
             self._search(now_ns)
-        if not self._returning:
+        if not self._failing_back:
             self._due_ns = now_ns + (_SEARCH_STEP_NS if self._unsearched else _SEARCH_INTERVAL_NS)
             return
         interval_ns = self._settings.return_interval_ns
         self._due_ns = now_ns + (interval_ns or _REFILL_INTERVAL_NS)
-        for _ in range(1 if interval_ns else min(self._room, len(self._returning))):
-            self._return_one(self._returning.popleft(), now_ns)
+        for _ in range(1 if interval_ns else min(self._room, len(self._failing_back))):
+            self._fail_back_one(self._failing_back.popleft(), now_ns)
 
-    def _return_one(self, client: ClientId, now_ns: int) -> None:
+    def _fail_back_one(self, client: ClientId, now_ns: int) -> None:
         owned = self._replicator.get(client)
         home = self._home_of(owned.record, now_ns) if owned is not None else None
-        if owned is None or home is None or not self._handovers.may_try(client, now_ns=now_ns):
+        if owned is None or home is None or not self._switchovers.may_try(client, now_ns=now_ns):
             return
         if not self._move(owned, home, now_ns) and home not in owned.refusals:
-            self._returning.append(client)
+            self._failing_back.append(client)
 
     def _search(self, now_ns: int) -> None:
         """Search the next batch of clients from other home gateways for failback candidates."""
@@ -254,8 +260,8 @@ class PlannedMoves(FailoverComponent):
             client = self._unsearched.popleft()
             owned = self._replicator.get(client)
             has_home = owned is not None and self._home_of(owned.record, now_ns) is not None
-            if has_home and self._handovers.may_try(client, now_ns=now_ns):
-                self._returning.append(client)
+            if has_home and self._switchovers.may_try(client, now_ns=now_ns):
+                self._failing_back.append(client)
 
     def _home_of(self, record: ClientRecord, now_ns: int) -> GatewayInstance | None:
         """The home gateway to fail the client back to.
@@ -278,13 +284,13 @@ class PlannedMoves(FailoverComponent):
         ):
             self._back_since_ns[name] = now_ns
             return None
-        return self._peers.holder(name) if now_ns - since_ns >= self._settings.return_after_ns else None
+        return self._peers.instance(name) if now_ns - since_ns >= self._settings.return_after_ns else None
 
     def _start_requested(self, now_ns: int) -> None:
         for client, (to, until_ns) in tuple(self._requests.items()):
             owned = self._replicator.get(client)
             if owned is not None and now_ns < until_ns:
-                target = self._first_standby(owned, now_ns) if to is None else self._peers.holder(to)
+                target = self._first_standby(owned, now_ns) if to is None else self._peers.instance(to)
                 if target is None or not self._is_fit(target) or not self._move(owned, target, now_ns):
                     continue
             del self._requests[client]
@@ -292,8 +298,8 @@ class PlannedMoves(FailoverComponent):
     def _move(self, owned: OwnedRecord, to: GatewayInstance, now_ns: int) -> bool:
         """Start a switchover. Returns False if the target needs a copy first, or refuses the client."""
         client = owned.record.client
-        if to in owned.takers():
-            return self._handovers.begin(client, to, now_ns=now_ns)
+        if to in owned.standbys():
+            return self._switchovers.begin(client, to, now_ns=now_ns)
         if to not in owned.refusals:
             # Add the target as an extra replica.
             self._replicator.invite(client, to)

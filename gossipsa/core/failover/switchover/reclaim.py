@@ -63,10 +63,10 @@ class Reclaim(FailoverComponent):
         self._repeats: set[ClientId] = set()
         """Clients whose due reclaim only repeats our own redirect."""
         self._is_leaving = False
-        self._deadlines.on(Due.CALL_BACK, lambda context, _: self._reclaim_now(context))
+        self._deadlines.on(Due.RECLAIM, lambda context, _: self._reclaim_now(context))
         self._contexts.when_entered(State.OURS, self._keep, since=IN_MOVE)
-        self._contexts.when_entered(State.RECALLING, self._recall)
-        self._contexts.when_waited(State.RECALLING, self._send_redirect)
+        self._contexts.when_entered(State.RECLAIMING, self._begin_reclaim)
+        self._contexts.when_waited(State.RECLAIMING, self._send_redirect)
 
     @property
     def has_room(self) -> bool:
@@ -75,19 +75,19 @@ class Reclaim(FailoverComponent):
 
     # Deciding which clients to reclaim
 
-    def hear_of_call(
-        self, case: ClientContext, sender: GatewayInstance, answer: OfferAnswer, *, now_ns: int
+    def hear_of_redirect(
+        self, context: ClientContext, sender: GatewayInstance, answer: OfferAnswer, *, now_ns: int
     ) -> None:
         """Handle a gateway's report about its redirect of a client that we did not offer."""
-        if answer.outcome is OfferOutcome.CALLED:
-            case.open_call = ForeignRedirect(sender, answer.next_message_id)
+        if answer.outcome is OfferOutcome.REDIRECTED:
+            context.open_redirect = ForeignRedirect(sender, answer.next_message_id)
         elif answer.outcome is OfferOutcome.GAVE_UP:
             self.left_to_us(
-                case.client,
+                context.client,
                 sender,
                 next_message_id=answer.next_message_id,
                 # mark: ignored-client-may-be-reclaimed
-                was_told=answer.remote is None,
+                was_sent=answer.remote is None,
                 now_ns=now_ns,
             )
 
@@ -97,13 +97,13 @@ class Reclaim(FailoverComponent):
         by: GatewayInstance,
         *,
         next_message_id: int = 0,
-        was_told: bool = True,
+        was_sent: bool = True,
         now_ns: int,
     ) -> None:
         """Schedule a reclaim of a client that another gateway gave up. See `ForeignRedirect`."""
         context = self._contexts.open(client)
         self._end_foreign_redirect(
-            context, ForeignRedirect(by, next_message_id, ended_ns=now_ns, was_told=was_told)
+            context, ForeignRedirect(by, next_message_id, ended_ns=now_ns, was_sent=was_sent)
         )
         self._conflicts.rival_yielded(client, by.gateway, now_ns=now_ns)
         # mark: reclaim-before-rekey
@@ -118,12 +118,12 @@ class Reclaim(FailoverComponent):
         """
         for update in message.updates:
             context = self._contexts.ours(update.client)
-            if context is None or context.whereabouts.former != sender or context.ended_call is not None:
+            if context is None or context.evidence.former != sender or context.ended_redirect is not None:
                 continue
             ike_sa = context.ike_sa
             follows_esp = is_encapsulated(ike_sa) and not ike_sa.conditions & NatCondition.CLIENT_BEHIND_NAT
             if follows_esp and not self._uses_service_address(context):
-                context.ended_call = ForeignRedirect(sender, 0, ended_ns=now_ns)
+                context.ended_redirect = ForeignRedirect(sender, 0, ended_ns=now_ns)
                 self._repeats.add(context.client)
                 self._reclaim_now(context)
 
@@ -133,16 +133,18 @@ class Reclaim(FailoverComponent):
         """Reclaim contested clients if the rival confirms that it no longer has them under its own ID."""
         for ownership in message.ownerships:
             context = self._contexts.ours(ownership.connection.client) if ownership.connection else None
-            contest = context.whereabouts.contest if context is not None else None
-            if context is None or contest is None or contest.rival.holder != sender:
+            contest = context.evidence.contest if context is not None else None
+            if context is None or contest is None or contest.rival.instance != sender:
                 continue
             if contest.rival.connection is not None and contest.rival.connection.client == ownership.client:
                 # mark: rival-without-client
                 self.left_to_us(context.client, sender, now_ns=now_ns)
 
-    def hear_of_ticket_calls(self, by: GatewayInstance, holders: Sequence[ClientId], *, now_ns: int) -> None:
+    def hear_of_ticket_redirects(
+        self, by: GatewayInstance, clients: Sequence[ClientId], *, now_ns: int
+    ) -> None:
         """Schedule reclaims of the clients with tickets. A gateway needs no copy to redirect those."""
-        self._backlog.begin(partial(self._reclaim_unless_contested, by), holders, now_ns=now_ns)
+        self._backlog.begin(partial(self._reclaim_unless_contested, by), clients, now_ns=now_ns)
 
     def _reclaim_unless_contested(self, by: GatewayInstance, client: ClientId, now_ns: int) -> None:
         context = self._contexts.ours(client)
@@ -150,13 +152,13 @@ class Reclaim(FailoverComponent):
         if context is not None and not context.is_contested:
             self.left_to_us(client, by, now_ns=now_ns)
 
-    def taker_lost(self, name: GatewayName, *, now_ns: int) -> None:
+    def redirector_lost(self, name: GatewayName, *, now_ns: int) -> None:
         """End the redirects of a gateway that failed, left or restarted, and will never report them."""
         for context in self._contexts:
-            call = context.open_call
+            foreign = context.open_redirect
             # mark: redirecting-gateway-lost
-            if call is not None and call.taker.gateway == name:
-                self._end_foreign_redirect(context, msgspec.structs.replace(call, ended_ns=now_ns))
+            if foreign is not None and foreign.redirector.gateway == name:
+                self._end_foreign_redirect(context, msgspec.structs.replace(foreign, ended_ns=now_ns))
 
     def gateway_restarted(self, gateway: GatewayInstance, *, now_ns: int) -> None:
         """Reclaim the clients taken from a restarted gateway that do not answer our IKE daemon.
@@ -172,21 +174,21 @@ class Reclaim(FailoverComponent):
         if context is None or not context.is_asked:
             return
         # A former owner that has sent its last counters had removed the client.
-        taken = context.whereabouts.taken
-        has_let_go = taken and taken.owner == former.gateway and context.whereabouts.former is None
+        taken = context.evidence.taken
+        has_let_go = taken and taken.owner == former.gateway and context.evidence.former is None
         # mark: former-owner-may-have-reclaimed
         if former.gateway in context.record.former_owners and not has_let_go:
             self.left_to_us(client, former, now_ns=now_ns)
 
-    def ask(self, case: ClientContext, rival: Rival, *, now_ns: int) -> None:
+    def ask(self, context: ClientContext, rival: Rival, *, now_ns: int) -> None:
         """Redirect a silent client that has also connected to a rival. The client stays if it answers us."""
-        handover = case.in_move
-        if handover is None:
-            asking = Move(rival.holder, rival=rival, is_called=False)
-            self._contexts.begin_move(case, asking, Event.GAVE_UP, now_ns=now_ns)
+        move = context.in_move
+        if move is None:
+            asking = Move(rival.instance, rival=rival, is_redirected=False)
+            self._contexts.begin_move(context, asking, Event.GAVE_UP, now_ns=now_ns)
         else:
             # A reclaim is already in progress, or follows if the target does not take the client.
-            handover.meet(rival)
+            move.meet(rival)
 
     def leave(self) -> None:
         """Stop starting reclaims, because gossipsa is about to exit.
@@ -205,59 +207,61 @@ class Reclaim(FailoverComponent):
         while self._due and self.has_room:
             context = self._due.pop(next(iter(self._due)))
             if context.state is State.ACTIVATING:
-                self._deadlines.set(Due.CALL_BACK, context, now_ns + _ACTIVATION_NS)
+                self._deadlines.set(Due.RECLAIM, context, now_ns + _ACTIVATION_NS)
                 continue
-            call = context.take_ended_call()
+            foreign = context.take_ended_redirect()
             is_repeat = context.client in self._repeats
             self._repeats.discard(context.client)
             self._contexts.note_changed(context)
-            if call is None or not context.is_ours or self._is_here(context, call):
+            if foreign is None or not context.is_ours or self._is_here(context, foreign):
                 continue
             # mark: reclaim-waits-for-conflict
             if context.state is not State.OURS or context.is_contested:
                 # Postpone: the client's packets must first decide between us and a rival that has it too.
-                self._end_foreign_redirect(context, msgspec.structs.replace(call, ended_ns=now_ns))
+                self._end_foreign_redirect(context, msgspec.structs.replace(foreign, ended_ns=now_ns))
                 continue
             # mark: redirect-by-other-gateway-noted
-            handover = Move(call.taker, next_message_id=call.next_message_id, is_called=not is_repeat)
-            self._contexts.begin_move(context, handover, Event.GAVE_UP, now_ns=now_ns)
+            move = Move(
+                foreign.redirector, next_message_id=foreign.next_message_id, is_redirected=not is_repeat
+            )
+            self._contexts.begin_move(context, move, Event.GAVE_UP, now_ns=now_ns)
 
-    def _end_foreign_redirect(self, context: ClientContext, call: ForeignRedirect) -> None:
+    def _end_foreign_redirect(self, context: ClientContext, foreign: ForeignRedirect) -> None:
         """Note that another gateway's redirect has ended, and schedule the reclaim. Repeats are ignored."""
         self._repeats.discard(context.client)
-        known = context.ended_call
-        context.open_call = None
-        if known is None or (call.was_told and not known.was_told):
-            context.ended_call = call
-            self._deadlines.set(Due.CALL_BACK, context, call.ended_ns + PATIENCE_NS)
-        elif call.was_told and call.taker != known.taker:
+        known = context.ended_redirect
+        context.open_redirect = None
+        if known is None or (foreign.was_sent and not known.was_sent):
+            context.ended_redirect = foreign
+            self._deadlines.set(Due.RECLAIM, context, foreign.ended_ns + PATIENCE_NS)
+        elif foreign.was_sent and foreign.redirector != known.redirector:
             # Packets received since the first gateway's redirect prove nothing about this later one.
             # mark: second-redirect-raises-message-id
-            next_message_id = max(call.next_message_id, known.next_message_id)
-            context.ended_call = msgspec.structs.replace(call, next_message_id=next_message_id)
+            next_message_id = max(foreign.next_message_id, known.next_message_id)
+            context.ended_redirect = msgspec.structs.replace(foreign, next_message_id=next_message_id)
         # mark: redirect-confirmed-later
-        elif known.was_told and not call.was_told:
+        elif known.was_sent and not foreign.was_sent:
             # The client was redirected and is now sending to another gateway, so do not wait.
             self._reclaim_now(context)
 
     def _reclaim_now(self, context: ClientContext) -> None:
-        self._deadlines.cancel(Due.CALL_BACK, context)
+        self._deadlines.cancel(Due.RECLAIM, context)
         if self._is_leaving:
             return
         self._due[context.client] = context
 
-    def _is_here(self, context: ClientContext, call: ForeignRedirect) -> bool:
+    def _is_here(self, context: ClientContext, foreign: ForeignRedirect) -> bool:
         """True if we have sent the client a reclaim since the other redirect, or received its packets."""
-        if context.whereabouts.called_ns > call.ended_ns:
+        if context.evidence.reclaim_ended_ns > foreign.ended_ns:
             return True
-        if call.next_message_id > context.ike_sa.message_id_initiator:
+        if foreign.next_message_id > context.ike_sa.message_id_initiator:
             # The client ignores the IKE daemon's next request, because the other gateway has used its ID.
             return False
-        if call.was_told and context.whereabouts.heard_before_ns < call.ended_ns + FRESH_NS // 2:
+        if foreign.was_sent and context.evidence.heard_before_ns < foreign.ended_ns + FRESH_NS // 2:
             # On a busy gateway, or during an import, a single reading can be late by any time.
             return False
-        since_ns = call.ended_ns + (FRESH_NS if call.was_told else -FRESH_NS)
-        return context.whereabouts.is_heard_since(since_ns) and not self._uses_service_address(context)
+        since_ns = foreign.ended_ns + (FRESH_NS if foreign.was_sent else -FRESH_NS)
+        return context.evidence.is_heard_since(since_ns) and not self._uses_service_address(context)
 
     def _uses_service_address(self, context: ClientContext) -> bool:
         """True for a client of a service address, whose packets arrive here whichever redirect it took."""
@@ -265,29 +269,29 @@ class Reclaim(FailoverComponent):
 
     # Sending the reclaim
 
-    def _recall(self, context: ClientContext, now_ns: int) -> None:
-        handover, state = context.handover, context.record.state
-        handover.phase = Reclaiming()
-        if handover.is_called:
+    def _begin_reclaim(self, context: ClientContext, now_ns: int) -> None:
+        move, state = context.move, context.record.state
+        move.phase = Reclaiming()
+        if move.is_redirected:
             self._outbox.report(
                 "handover-failed",
                 client=context.client,
-                gateway=handover.target.gateway,
+                gateway=move.target.gateway,
                 detail=context.cause.value,
             )
         # mark: old-ike-sa-message-id-ignored
-        if len(state.ike_sas) > 1 and handover.next_message_id > state.ike_sa.message_id_initiator:
+        if len(state.ike_sas) > 1 and move.next_message_id > state.ike_sa.message_id_initiator:
             # The other gateway's message ID may refer to the previous IKE_SA.
-            handover.next_message_id = 0
+            move.next_message_id = 0
         self._send_redirect(context, now_ns)
 
     def _send_redirect(self, context: ClientContext, now_ns: int) -> None:
         """Have the redirect sent, and count the rounds until the client is considered silent."""
-        handover, waits_ns = context.handover, self._settings.redirect_retransmit_ns
-        phase = handover.reclaiming
+        move, waits_ns = context.move, self._settings.redirect_retransmit_ns
+        phase = move.reclaiming
         if (
             phase.sendings >= len(waits_ns)
-            or (handover.rival is not None and phase.sendings >= self._sendings_max(handover))
+            or (move.rival is not None and phase.sendings >= self._sendings_max(move))
             or (phase.sendings and (phase.redirect is None or phase.redirect.refusal is not None))
         ):
             self._contexts.fire(context, Event.UNANSWERED, now_ns=now_ns)
@@ -297,60 +301,60 @@ class Reclaim(FailoverComponent):
             # mark: reclaim-started
             phase.redirect = self._used_message_ids.reclaim(
                 context,
-                first=0 if phase.sendings else handover.next_message_id,
-                count=_AFTER_FOREIGN_REDIRECT if handover.is_called else RESERVED,
-                was_called=handover.is_called,
+                first=0 if phase.sendings else move.next_message_id,
+                count=_AFTER_FOREIGN_REDIRECT if move.is_redirected else RESERVED,
+                was_redirected=move.is_redirected,
                 now_ns=now_ns,
             )
         self._contexts.wait(context, until_ns=now_ns + waits_ns[phase.sendings])
         phase.sendings += 1
 
-    def _sendings_max(self, handover: Move) -> int:
+    def _sendings_max(self, move: Move) -> int:
         """Transmissions to a client that may be a rival's. The names break the tie, so one gives up first."""
-        return self._settings.redirect_sendings_a_message_id + 1 + (self._me.gateway > handover.other.gateway)
+        return self._settings.redirect_sendings_a_message_id + 1 + (self._me.gateway > move.other.gateway)
 
-    def ike_received(self, case: ClientContext, data: bytes, *, now_ns: int) -> None:
+    def ike_received(self, context: ClientContext, data: bytes, *, now_ns: int) -> None:
         """Check whether an IKE message is the client's answer to a reclaim."""
-        redirect = case.handover.reclaiming.redirect if case.state is State.RECALLING else None
+        redirect = context.move.reclaiming.redirect if context.state is State.RECLAIMING else None
         if redirect is not None and redirect.hear(data):
-            self._contexts.fire(case, Event.ANSWERED, now_ns=now_ns)
+            self._contexts.fire(context, Event.ANSWERED, now_ns=now_ns)
 
     # Finishing
 
     def _keep(self, context: ClientContext, now_ns: int) -> None:
-        handover, cause = context.handover, context.cause
-        redirect = handover.phase.redirect if isinstance(handover.phase, Reclaiming) else None
-        rival = handover.rival
+        move, cause = context.move, context.cause
+        redirect = move.phase.redirect if isinstance(move.phase, Reclaiming) else None
+        rival = move.rival
         # A rival that restarted has lost the client too, and one that is cut off may have given it up.
-        is_there = is_running(self._peers, handover.other)
+        is_there = is_running(self._peers, move.other)
         # The client may have ignored our message IDs. Its traffic still shows that it is here.
-        is_heard = cause is Event.UNANSWERED and context.whereabouts.is_heard_since(now_ns - FRESH_NS)
+        is_heard = cause is Event.UNANSWERED and context.evidence.is_heard_since(now_ns - FRESH_NS)
         if rival is not None and cause is Event.UNANSWERED and is_there and not is_heard:
             if not rival.is_unproven:
                 self._conflicts.give_up(context, rival, now_ns=now_ns)
                 return
             self._conflicts.leave_undecided(context, rival)
-        is_repeat = rival is None and not handover.is_called
+        is_repeat = rival is None and not move.is_redirected
         # A client that ignored this gateway too was asleep, and has not declined the target.
-        sendings = handover.phase.sendings if isinstance(handover.phase, Reclaiming) else 0
-        was_asleep = cause is Event.ANSWERED and sendings > self._sendings_max(handover)
+        sendings = move.phase.sendings if isinstance(move.phase, Reclaiming) else 0
+        was_asleep = cause is Event.ANSWERED and sendings > self._sendings_max(move)
         if cause is not Event.CANCELLED and not is_repeat and not was_asleep:
-            context.whereabouts.stayed_ns = now_ns
-            context.whereabouts.failed_moves += 1
+            context.evidence.stayed_ns = now_ns
+            context.evidence.failed_moves += 1
         if redirect is not None:
             # mark: reclaim-after-failed-check
-            if handover.is_called or cause is Event.ANSWERED:
+            if move.is_redirected or cause is Event.ANSWERED:
                 # Otherwise we have not tried the message IDs that follow another gateway's redirect.
-                context.whereabouts.called_ns = now_ns
+                context.evidence.reclaim_ended_ns = now_ns
             if cause is Event.ANSWERED:
-                context.whereabouts.reclaimed_ns = now_ns
+                context.evidence.reclaimed_ns = now_ns
                 # The target may have taken the client over without reporting it.
-                target = handover.target
+                target = move.target
                 other = rival or Rival(target.gateway, Epoch(context.record.epoch.counter + 1, target.boot))
                 self._conflicts.overtake(context, other, last_redirect=redirect.answered, now_ns=now_ns)
                 # mark: answer-before-reclaim
-                was_left_to_us = context.ended_call is not None
-                if handover.is_called or was_left_to_us or (rival is not None and rival.connection is None):
+                was_left_to_us = context.ended_redirect is not None
+                if move.is_redirected or was_left_to_us or (rival is not None and rival.connection is None):
                     # Another gateway may have sent under these keys. This answer ends all reclaims.
                     self._ceilings.go_above_target(context, now_ns=now_ns)
         elif context.is_ours:
@@ -361,10 +365,12 @@ class Reclaim(FailoverComponent):
             # The client has not shown yet which gateway it uses.
             self._conflicts.meet(context, rival, now_ns=now_ns)
 
-    def answered_late(self, case: ClientContext, *, now_ns: int) -> None:
+    def answered_late(self, context: ClientContext, *, now_ns: int) -> None:
         """Handle an answer that arrives after the reclaim timed out. The record proves it to any rival."""
-        self._ceilings.go_above_target(case, now_ns=now_ns)
-        self._conflicts.end_undecided(case, now_ns=now_ns)
-        case.whereabouts.stayed_ns = None
+        self._ceilings.go_above_target(context, now_ns=now_ns)
+        self._conflicts.end_undecided(context, now_ns=now_ns)
+        context.evidence.stayed_ns = None
         # mark: reclaim-answered-late
-        self._outbox.report("client-kept", client=case.client, detail="the client confirmed the reclaim late")
+        self._outbox.report(
+            "client-kept", client=context.client, detail="the client confirmed the reclaim late"
+        )

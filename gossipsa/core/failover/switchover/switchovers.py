@@ -51,7 +51,7 @@ _LEAVING_NS = 2_000 * _MS
 """How long our SAs stay after the client's answer: longer than the target needs to start serving."""
 
 
-class Handovers(FailoverComponent):
+class Switchovers(FailoverComponent):
     """Runs the switchovers away from this gateway, and implements the actions of their states."""
 
     def __init__(
@@ -61,7 +61,7 @@ class Handovers(FailoverComponent):
         conflicts: Conflicts,
         removals: Removals,
         used_message_ids: UsedMessageIds,
-        calls_back: Reclaim,
+        reclaim: Reclaim,
         freezes: Freezes,
         departures: Departures,
         ended_sessions: EndedSessions,
@@ -70,7 +70,7 @@ class Handovers(FailoverComponent):
         self._conflicts = conflicts
         self._removals = removals
         self._used_message_ids = used_message_ids
-        self._reclaim = calls_back
+        self._reclaim = reclaim
         self._freezes = freezes
         self._departures = departures
         self._ended_sessions = ended_sessions
@@ -80,7 +80,7 @@ class Handovers(FailoverComponent):
         self._offers: dict[GatewayName, list[Offer]] = {}
         self._forgotten_ns = 0
 
-        self._contexts.when_entered(State.KEPT, self._take_out, since=(State.LEAVING,))
+        self._contexts.when_entered(State.REPLICA, self._take_out, since=(State.LEAVING,))
         self._contexts.when_left(State.CHOSEN, self._dequeue)
         self._contexts.when_entered(State.OFFERED, self._reserve)
         self._contexts.when_waited(State.OFFERED, self._offer_again)
@@ -102,12 +102,12 @@ class Handovers(FailoverComponent):
         if context.record.awaits_keys:
             # The target would get no CHILD_SAs.
             return False
-        stayed_ns = context.whereabouts.stayed_ns
+        stayed_ns = context.evidence.stayed_ns
         if stayed_ns is None or stayed_ns < self._forgotten_ns:
             return True
         wait_ns = self._settings.hold_retry_ns
         if self._peers.is_evacuating():
-            wait_ns = min(wait_ns, _EVACUATION_RETRY_NS * context.whereabouts.failed_moves)
+            wait_ns = min(wait_ns, _EVACUATION_RETRY_NS * context.evidence.failed_moves)
         return now_ns - stayed_ns >= wait_ns
 
     def forget_failures(self, *, now_ns: int) -> None:
@@ -119,8 +119,8 @@ class Handovers(FailoverComponent):
         """Queue a switchover unless one is in progress. False if the client cannot be moved yet."""
         context = self._contexts.open(client)
         if context.state is State.OURS and not context.record.awaits_keys:
-            if (context.whereabouts.stayed_ns or 0) < self._forgotten_ns:
-                context.whereabouts.failed_moves = 0
+            if (context.evidence.stayed_ns or 0) < self._forgotten_ns:
+                context.evidence.failed_moves = 0
             self._chosen[client] = context
             self._contexts.begin_move(context, Move(target), Event.MOVE_WANTED, now_ns=now_ns)
         return context.in_move is not None
@@ -133,24 +133,24 @@ class Handovers(FailoverComponent):
     def gateway_lost(self, name: GatewayName, *, now_ns: int) -> None:
         """Abort the switchovers to a gateway that failed, left or restarted."""
         for context in self._contexts.moves():
-            if context.handover.target.gateway == name:
+            if context.move.target.gateway == name:
                 self._contexts.fire(context, Event.TARGET_LOST, now_ns=now_ns)
-        self._reclaim.taker_lost(name, now_ns=now_ns)
+        self._reclaim.redirector_lost(name, now_ns=now_ns)
 
     def hear_answers(self, sender: GatewayInstance, message: AnswerOffers, *, now_ns: int) -> None:
         """Handle a target's answers to our offers, or a gateway's report of a redirect without an offer."""
         for answer in message.answers:
             context = self._contexts.open(answer.client)
-            handover = context.in_move
+            move = context.in_move
             if context.is_ours and answer.remote is not None:
                 # mark: client-roamed-during-reclaim
                 context.note_heard_at(answer.remote)
-            if handover is not None and answer.outcome is OfferOutcome.GAVE_UP:
-                handover.left_by(sender)
-            if handover is not None and handover.is_offer(sender, answer.epoch):
+            if move is not None and answer.outcome is OfferOutcome.GAVE_UP:
+                move.left_by(sender)
+            if move is not None and move.is_offer(sender, answer.epoch):
                 self._handle_target_answer(context, answer, now_ns)
             else:
-                self._reclaim.hear_of_call(context, sender, answer, now_ns=now_ns)
+                self._reclaim.hear_of_redirect(context, sender, answer, now_ns=now_ns)
 
     def finish(self, *, now_ns: int) -> None:
         """At the end of a run of the core, start queued switchovers while slots are free, and send offers."""
@@ -172,10 +172,10 @@ class Handovers(FailoverComponent):
             case OfferOutcome.REFUSED:
                 self._contexts.fire(context, Event.REFUSED, now_ns=now_ns)
             case OfferOutcome.GAVE_UP:
-                context.handover.next_message_id = answer.next_message_id
+                context.move.next_message_id = answer.next_message_id
                 self._contexts.fire(context, Event.GAVE_UP, now_ns=now_ns)
             case OfferOutcome.SERVING:
-                context.handover.switchover.serves = True
+                context.move.switchover.serves = True
                 self._contexts.fire(context, Event.SERVING, now_ns=now_ns)
                 self._yield_to_target(context, now_ns)
 
@@ -183,7 +183,7 @@ class Handovers(FailoverComponent):
         """Give a client up if its target has announced that it owns it, and is alive."""
         if context.state not in AT_TARGET:
             return False
-        target, phase = context.handover.target, context.handover.switchover
+        target, phase = context.move.target, context.move.switchover
         if phase.left is None or not self._peers.is_alive(target.gateway):
             return False
         phase.left = (context.record, phase.left[1])
@@ -194,12 +194,12 @@ class Handovers(FailoverComponent):
         del self._chosen[context.client]
 
     def _reserve(self, context: ClientContext, now_ns: int) -> None:
-        context.handover.switchover.began_ns = now_ns
+        context.move.switchover.began_ns = now_ns
         self._prepare(context, now_ns)
 
     def _prepare(self, context: ClientContext, now_ns: int) -> None:
         """Freeze the client, or else reserve message IDs for the target, and go on to the offer."""
-        phase = context.handover.switchover
+        phase = context.move.switchover
         readiness = self._freezes.client(context, now_ns=now_ns)
         if readiness is Readiness.NOT_YET:
             self._contexts.wait(context, until_ns=now_ns + POLL_NS)
@@ -210,18 +210,18 @@ class Handovers(FailoverComponent):
         self._offer(context, now_ns)
 
     def _offer(self, context: ClientContext, now_ns: int) -> None:
-        handover, record = context.handover, context.record
-        if context.is_skipping or handover.target not in context.owned.acknowledged_by():
+        move, record = context.move, context.record
+        if context.is_skipping or move.target not in context.owned.acknowledged_by():
             # The target lacks the final record.
             self._contexts.wait(context, until_ns=now_ns + _RECORD_NS)
             return
-        handover.switchover.epoch = record.epoch
+        move.switchover.epoch = record.epoch
         offer = Offer(client=record.client, epoch=record.epoch, sequence=record.sequence)
-        self._offers.setdefault(handover.target.gateway, []).append(offer)
+        self._offers.setdefault(move.target.gateway, []).append(offer)
         self._contexts.wait(context, until_ns=now_ns + _OFFER_REPEAT_NS)
 
     def _offer_again(self, context: ClientContext, now_ns: int) -> None:
-        phase = context.handover.switchover
+        phase = context.move.switchover
         if not phase.is_prepared:
             self._prepare(context, now_ns)
         elif now_ns >= self._deadline_ns(context):
@@ -237,7 +237,7 @@ class Handovers(FailoverComponent):
 
     def _deadline_ns(self, context: ClientContext) -> int:
         thaws_ns = self._freezes.ends_ns(context)
-        return thaws_ns or context.handover.switchover.began_ns + _TARGET_TIMEOUT_NS
+        return thaws_ns or context.move.switchover.began_ns + _TARGET_TIMEOUT_NS
 
     def _lose_target(self, context: ClientContext, now_ns: int) -> None:
         # Only the target's report that it serves the client may have been lost.
@@ -245,11 +245,11 @@ class Handovers(FailoverComponent):
             self._contexts.fire(context, Event.TARGET_LOST, now_ns=now_ns)
 
     def _let_go(self, context: ClientContext, now_ns: int) -> None:
-        target, phase = context.handover.target, context.handover.switchover
+        target, phase = context.move.target, context.move.switchover
         assert phase.left is not None
         self._contexts.wait(context, until_ns=now_ns + _LEAVING_NS)
         record = self._conflicts.disown(context, phase.left[1], now_ns=now_ns)
-        self._departures.handed_over(record, phase.left[1], now_ns)
+        self._departures.switched_over(record, phase.left[1], now_ns)
         self._ended_sessions.departed(record, now_ns, is_switchover=True)
         if phase.copy is not None:
             self._store.put(phase.copy)
@@ -259,6 +259,6 @@ class Handovers(FailoverComponent):
         self._outbox.report("client-handed-over", client=context.client, gateway=target.gateway, detail=label)
 
     def _take_out(self, context: ClientContext, _: int) -> None:
-        left = context.handover.switchover.left
+        left = context.move.switchover.left
         assert left is not None
         self._removals.take_out(context, *left)

@@ -32,13 +32,13 @@ class ActivationRetries(FailoverComponent):
         for context in filter(None, map(self._contexts.ours, postponed if resumed else ())):
             self._deadlines.set(Due.ACTIVATION, context, now_ns)
 
-    def failed(self, case: ClientContext, *, now_ns: int) -> None:
+    def failed(self, context: ClientContext, *, now_ns: int) -> None:
         """Handle a failed activation of an owned client."""
-        failures = case.installed.activation_failed(case.ike_sa)
+        failures = context.installed.activation_failed(context.ike_sa)
         if self._ike_daemon.is_stopped:
-            self._postponed[case.client] = None
+            self._postponed[context.client] = None
         elif failures <= len(_DELAYS_NS):
-            self._deadlines.set(Due.ACTIVATION, case, now_ns + _DELAYS_NS[failures - 1])
+            self._deadlines.set(Due.ACTIVATION, context, now_ns + _DELAYS_NS[failures - 1])
 
     def _retry(self, context: ClientContext, now_ns: int) -> None:
         installed = context.installed

@@ -11,7 +11,7 @@ from itertools import islice
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.failover_messages import AcknowledgeOwnership, AnnounceOwnership, Ownership
 from gossipsa.core.model.replication_messages import CLIENTS_A_MESSAGE_MAX, in_parts
-from gossipsa.core.replication.in_flight import UNDER_WAY_MAX, InFlight
+from gossipsa.core.replication.in_flight import IN_FLIGHT_MAX, InFlight
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, GatewayName
 
@@ -32,15 +32,15 @@ class _Announcements:
         until the first check sets that time."""
         self.due_ns = 0
         """When `waiting` is checked next."""
-        self.under_way = InFlight(resend_interval_ns=_RESEND_NS)
+        self.in_flight = InFlight(resend_interval_ns=_RESEND_NS)
 
     @property
     def has_next(self) -> bool:
         """True if an announcement is waiting, and the limit on those in flight allows another."""
-        return bool(self.waiting) and len(self.under_way) < UNDER_WAY_MAX
+        return bool(self.waiting) and len(self.in_flight) < IN_FLIGHT_MAX
 
     def next_deadline_ns(self) -> int | None:
-        return earliest(self.due_ns if self.has_next else None, self.under_way.next_deadline_ns())
+        return earliest(self.due_ns if self.has_next else None, self.in_flight.next_deadline_ns())
 
 
 class Announcer(FailoverComponent):
@@ -62,7 +62,7 @@ class Announcer(FailoverComponent):
         """
         owned = self._replicator.get(client)
         if owned is not None:
-            keeping = {holder.gateway for holder in owned.copies}
+            keeping = {replica.gateway for replica in owned.copies}
             for name in owned.former:
                 if name not in keeping:
                     self._queue(name, client, wait_for_copies=True)
@@ -72,7 +72,7 @@ class Announcer(FailoverComponent):
         missed = self._to.get(name)
         if missed is not None:
             missed.due_ns = 0
-            for client in missed.under_way.clients():
+            for client in missed.in_flight.clients():
                 self._queue(name, client, wait_for_copies=False)
 
     def hear_acknowledgement(
@@ -85,7 +85,7 @@ class Announcer(FailoverComponent):
                 continue
             if pending is not None:
                 pending.waiting.pop(ownership.client, None)
-                pending.under_way.acknowledged(ownership.client, now_ns=now_ns)
+                pending.in_flight.acknowledged(ownership.client, now_ns=now_ns)
             if owned is not None:
                 owned.former = tuple(name for name in owned.former if name != sender)
 
@@ -93,21 +93,21 @@ class Announcer(FailoverComponent):
         """Send the due announcements and retransmissions to live gateways."""
         self._flushed_ns = now_ns
         for name, pending in tuple(self._to.items()):
-            if not pending.waiting and not pending.under_way:
+            if not pending.waiting and not pending.in_flight:
                 del self._to[name]
                 continue
             if not self._peers.is_live(name):
                 continue
-            due = pending.under_way.lost(now_ns=now_ns)
+            due = pending.in_flight.lost(now_ns=now_ns)
             if pending.has_next and now_ns >= pending.due_ns:
                 due += self._take_ready(pending, now_ns)
             ownerships = []
             for client in due:
                 owned = self._replicator.get(client)
                 if owned is None:
-                    pending.under_way.forget(client)
+                    pending.in_flight.forget(client)
                 else:
-                    pending.under_way.sent(client, now_ns=now_ns)
+                    pending.in_flight.sent(client, now_ns=now_ns)
                     ownerships.append(Ownership.of(owned.record))
             for part in in_parts(ownerships):
                 self._outbox.send(name, AnnounceOwnership(ownerships=part))
@@ -143,9 +143,9 @@ class Announcer(FailoverComponent):
         pending = self._to.get(name)
         if pending is None:
             pending = self._to[name] = _Announcements()
-        if not wait_for_copies or client in pending.under_way:
+        if not wait_for_copies or client in pending.in_flight:
             # An announcement in flight may name an earlier epoch, so replace it.
-            pending.under_way.forget(client)
+            pending.in_flight.forget(client)
             pending.waiting[client], pending.due_ns = 0, 0
         elif client not in pending.waiting:
             # A new record has no copies yet. Delay the check, so that one pass covers many clients.

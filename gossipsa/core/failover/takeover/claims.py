@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from gossipsa.core.failover.keys.numbers import TakerNumbers
+from gossipsa.core.failover.keys.numbers import TakeoverNumbers
 from gossipsa.core.failover.state.attempt import Claiming, TakeoverAttempt
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
@@ -52,7 +52,7 @@ class Claims(FailoverComponent):
     """Sends this gateway's claims, and answers the claims of other replicas."""
 
     def __init__(
-        self, shared: FailoverDependencies, *, numbers: TakerNumbers, dead_gateways: DeadGateways
+        self, shared: FailoverDependencies, *, numbers: TakeoverNumbers, dead_gateways: DeadGateways
     ) -> None:
         super().__init__(shared)
         self._numbers = numbers
@@ -96,7 +96,9 @@ class Claims(FailoverComponent):
         if attempt.may_be_overtaken:
             names = self._peers.live()
         else:
-            names = tuple(holder.gateway for holder in record.replicas if self._peers.is_live(holder.gateway))
+            names = tuple(
+                replica.gateway for replica in record.replicas if self._peers.is_live(replica.gateway)
+            )
         return {name: None for name in names if name != self._me.gateway}
 
     def hear_answers(self, sender: GatewayInstance, message: AnswerClaims, *, now_ns: int) -> None:
@@ -116,7 +118,7 @@ class Claims(FailoverComponent):
             else:
                 self._yield_to(context, sender.gateway, answer.known, now_ns)
 
-    def holder_lost(self, name: GatewayName, *, now_ns: int) -> None:
+    def replica_lost(self, name: GatewayName, *, now_ns: int) -> None:
         """Stop waiting for answers from a gateway that has failed or left."""
         for context in self._contexts.takeovers():
             self._stop_waiting_for(context, name, now_ns)

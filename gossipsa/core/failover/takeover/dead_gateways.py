@@ -59,11 +59,11 @@ class DeadGateways(FailoverComponent):
         self,
         shared: FailoverDependencies,
         *,
-        turns: TakeoverPriority,
+        priority: TakeoverPriority,
         standing_by: StandingBy,
     ) -> None:
         super().__init__(shared)
-        self._priority = turns
+        self._priority = priority
         self._uplink = shared.uplink
         self._standing_by = standing_by
         self._gateways: dict[GatewayName, _DeadGateway] = {}
@@ -75,8 +75,8 @@ class DeadGateways(FailoverComponent):
 
     def __contains__(self, client: ClientId) -> bool:
         """True for a dead gateway's client whose takeover has not begun."""
-        kept = self._store.peek(client) if self._gateways else None
-        dead = self._gateways.get(kept.owner) if kept is not None else None
+        copy = self._store.peek(client) if self._gateways else None
+        dead = self._gateways.get(copy.owner) if copy is not None else None
         return dead is not None and client in dead.unbegun
 
     def __iter__(self) -> Iterator[ClientId]:
@@ -99,7 +99,7 @@ class DeadGateways(FailoverComponent):
 
     def failed(self, name: GatewayName) -> None:
         """Record that membership has declared the gateway dead."""
-        self.order_anew()
+        self.reorder()
         if name not in self._gateways:
             self._watch(name)
         self._gateways[name].failed = True
@@ -117,8 +117,8 @@ class DeadGateways(FailoverComponent):
         for name, dead in self._gateways.items():
             if dead.failed and not dead.begun:
                 copies = ((client, self._store.peek(client)) for client in self._store.clients_of(name))
-                dead.unbegun.add(client for client, kept in copies if kept and kept.address == address)
-        self.order_anew()
+                dead.unbegun.add(client for client, copy in copies if copy and copy.address == address)
+        self.reorder()
 
     def is_begun(self, name: GatewayName) -> bool:
         """True once the gateway is declared dead and its IKE daemon is silent too."""
@@ -128,10 +128,10 @@ class DeadGateways(FailoverComponent):
         """True while the gateway's IKE daemon is being probed, and takeovers may not begin."""
         return name in self._gateways and not self._gateways[name].begun
 
-    def order_anew(self) -> None:
+    def reorder(self) -> None:
         """Recompute the takeover order, after a replica has failed or a service address has moved."""
         for dead in self._gateways.values():
-            dead.unbegun.order_anew()
+            dead.unbegun.reorder()
 
     def forget(self, name: GatewayName) -> None:
         """Stop tracking a gateway that is alive again, has restarted or has left."""
@@ -203,7 +203,7 @@ class DeadGateways(FailoverComponent):
         addresses = self._peers.ike_addresses(name) or self._addresses_in_records(name)
         self._gateways[name] = _DeadGateway(
             IkeLiveness(name, addresses, settings=self._settings, uplink=self._uplink),
-            PendingTakeovers(name, store=self._store, turns=self._priority),
+            PendingTakeovers(name, store=self._store, priority=self._priority),
         )
         self._contexts.unbegun[name] = self._gateways[name].unbegun
 
@@ -280,9 +280,9 @@ class LeftGateways(FailoverComponent):
             if clients:
                 self._outbox.report("copies-expired", gateway=name, count=len(clients))
             for client in clients:
-                kept = self._store.peek(client)
-                assert kept is not None
-                self._expired.append((client, kept.epoch))
+                copy = self._store.peek(client)
+                assert copy is not None
+                self._expired.append((client, copy.epoch))
         for _ in range(min(_DROPPED_AT_ONCE, len(self._expired))):
             client, epoch = self._expired.popleft()
             if not self._contexts.is_being_taken(client) and client not in self._dead_gateways:

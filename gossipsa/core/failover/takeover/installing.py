@@ -12,7 +12,7 @@ from collections.abc import Container, Mapping
 import msgspec
 
 from gossipsa.core.failover.keys.lifetimes import WATCHED_NS, Lifetimes
-from gossipsa.core.failover.keys.numbers import TakerNumbers
+from gossipsa.core.failover.keys.numbers import TakeoverNumbers
 from gossipsa.core.failover.state.attempt import Exposure, TakeoverAttempt
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import Due
@@ -53,7 +53,7 @@ class Installs(FailoverComponent):
         self,
         shared: FailoverDependencies,
         *,
-        numbers: TakerNumbers,
+        numbers: TakeoverNumbers,
         lifetimes: Lifetimes,
     ) -> None:
         super().__init__(shared)
@@ -63,7 +63,7 @@ class Installs(FailoverComponent):
 
     def install(
         self,
-        case: ClientContext,
+        context: ClientContext,
         record: ClientRecord,
         *,
         remote: Endpoint,
@@ -79,7 +79,7 @@ class Installs(FailoverComponent):
         Returns:
             False if the record cannot be used on this gateway. The reason is reported as `record-unusable`.
         """
-        attempt = case.attempt
+        attempt = context.attempt
         own = self._advertised_addresses.serving(record, remote)
         try:
             if own is None:
@@ -90,26 +90,30 @@ class Installs(FailoverComponent):
                 raise CallerError("the client was rekeyed after its sequence numbers were chosen")
             local = local_endpoint(remote, own, ike_port=self._ike_port)
             state = with_endpoints(record.state, local=local, remote=remote)
-            self._check_inbound_spis(case, state)
+            self._check_inbound_spis(context, state)
             if not is_ahead:
-                attempt.prepare(record, self._redirect_for(case, record, state))
+                attempt.prepare(record, self._redirect_for(context, record, state))
         except CallerError as error:
-            self._outbox.report("record-unusable", client=case.client, detail=str(error))
+            self._outbox.report("record-unusable", client=context.client, detail=str(error))
             return False
-        case.installed.provisional = None
+        context.installed.provisional = None
         if not attempt.is_deferred:
-            self._install_sas(case, record, state, now_ns)
+            self._install_sas(context, record, state, now_ns)
         return True
 
-    def prepare_redirect(self, case: ClientContext) -> bool:
+    def prepare_redirect(self, context: ClientContext) -> bool:
         """Prepare the redirect of a client that was installed ahead of it. Returns False like `install`."""
-        attempt, state, newest = case.attempt, case.installed.provisional, self._store.get(case.client)
+        attempt, state, newest = (
+            context.attempt,
+            context.installed.provisional,
+            self._store.get(context.client),
+        )
         assert attempt.record is not None
         assert state is not None
         try:
-            redirect = self._redirect_for(case, attempt.record, state)
+            redirect = self._redirect_for(context, attempt.record, state)
         except CallerError as error:
-            self._outbox.report("record-unusable", client=case.client, detail=str(error))
+            self._outbox.report("record-unusable", client=context.client, detail=str(error))
             return False
         if newest is not None and newest.state.ike_sa.remote != attempt.record.state.ike_sa.remote:
             redirect.remote = newest.state.ike_sa.remote
@@ -117,8 +121,8 @@ class Installs(FailoverComponent):
         attempt.prepare(attempt.record, redirect)
         return True
 
-    def _redirect_for(self, case: ClientContext, record: ClientRecord, state: ClientState) -> Redirect:
-        attempt = case.attempt
+    def _redirect_for(self, context: ClientContext, record: ClientRecord, state: ClientState) -> Redirect:
+        attempt = context.attempt
         # The standbys that such a client has refused have used message IDs.
         is_old = attempt.updated_at is not None
         return self.new_redirect(
@@ -151,16 +155,16 @@ class Installs(FailoverComponent):
             is_service_address=addresses.is_service_address(local.address),
             earlier=earlier,
             paths=addresses.paths_from(local.address),
-            is_old=is_old or record.is_brought or is_in_doubt,
+            is_old=is_old or record.is_from_ticket or is_in_doubt,
             lost_max=_MISSED_MAX,
         )
 
-    def uninstall(self, case: ClientContext) -> None:
+    def uninstall(self, context: ClientContext) -> None:
         """Delete the SAs that a takeover has installed. If they could send, later ones get other numbers."""
-        state = case.installed.provisional
+        state = context.installed.provisional
         assert state is not None
-        self.end_forwarding(case.attempt)
-        self._outbox.do(RemoveClient(client=case.client, epoch=case.attempt.epoch, state=state))
+        self.end_forwarding(context.attempt)
+        self._outbox.do(RemoveClient(client=context.client, epoch=context.attempt.epoch, state=state))
 
     def end_forwarding(self, attempt: TakeoverAttempt) -> None:
         """Give up the numbers of SAs that could send before the commit, and are being deleted."""
@@ -190,12 +194,12 @@ class Installs(FailoverComponent):
                         f"another client on this gateway already uses inbound SPI {child.inbound_spi:08x}"
                     )
 
-    def commit(self, case: ClientContext, *, now_ns: int) -> None:
+    def commit(self, context: ClientContext, *, now_ns: int) -> None:
         """Become the owner of a client under the attempt's epoch, and activate its SAs."""
-        newest = self._store.take(case.client)
+        newest = self._store.take(context.client)
         assert newest is not None
-        self._catch_up(case, newest, now_ns)
-        attempt, redirect = case.attempt, case.attempt.redirect
+        self._catch_up(context, newest, now_ns)
+        attempt, redirect = context.attempt, context.attempt.redirect
         assert attempt.record is not None
         assert redirect is not None
         # Own the record that was installed. From a newer one, which an owner that is still alive may have
@@ -230,34 +234,34 @@ class Installs(FailoverComponent):
             .succeeded_by(self._me.gateway, attempt.epoch)
             .with_ceilings({spi: numbers.last for spi, numbers in attempt.ranges.items()})
         )
-        former = (record.owner, *(holder.gateway for holder in (*record.replicas, *newest.replicas)))
+        former = (record.owner, *(replica.gateway for replica in (*record.replicas, *newest.replicas)))
         if attempt.may_be_overtaken:
             former += self._peers.live()
         self._contexts.own(taken, former=former)
-        case.owned.in_use = dict(attempt.ranges)
-        usable = attempt.ranges.keys() - case.installed.expired
-        case.installed.unusable = frozenset(key.outbound_spi for key in record.keys) - usable
-        case.installed.owes_child = record.state.lacks_keys and record.state.is_bare
-        case.whereabouts.taken_over(record, now_ns)
+        context.owned.in_use = dict(attempt.ranges)
+        usable = attempt.ranges.keys() - context.installed.expired
+        context.installed.unusable = frozenset(key.outbound_spi for key in record.keys) - usable
+        context.installed.owes_child = record.state.lacks_keys and record.state.is_bare
+        context.evidence.taken_over(record, now_ns)
         if attempt.updated_at is not None:
-            case.whereabouts.awaits_response_ns = now_ns + _RESPONSE_NS
+            context.evidence.awaits_response_ns = now_ns + _RESPONSE_NS
         if redirect.answered is None:
-            case.whereabouts.heard_ns = None
+            context.evidence.heard_ns = None
         if taken.presumed is not None:
-            self._outbox.report("client-presumed", client=case.client, gateway=attempt.owner)
+            self._outbox.report("client-presumed", client=context.client, gateway=attempt.owner)
         label = client_label(state.ike_sa)
-        self._outbox.report("client-moved", client=case.client, gateway=attempt.owner, detail=label)
+        self._outbox.report("client-moved", client=context.client, gateway=attempt.owner, detail=label)
         if record.counters != attempt.record.counters:
             # The former owner was alive, and received more packets after the SAs were installed here.
-            self._outbox.do(CloseWindow(client=case.client, state=state, counters=record.counters))
+            self._outbox.do(CloseWindow(client=context.client, state=state, counters=record.counters))
         self._outbox.do(
             ActivateClient(
-                client=case.client,
+                client=context.client,
                 epoch=attempt.epoch,
                 state=state,
                 message_id_initiator=message_id,
                 route_offset=taken.route_offset,
-                stays_blocked=bool(case.installed.unusable),
+                stays_blocked=bool(context.installed.unusable),
                 request=attempt.request,
             )
         )
@@ -417,9 +421,9 @@ class Removals(FailoverComponent):
         """The number of removals in progress whose new owner is known."""
         return self._count
 
-    def take_out(self, case: ClientContext, record: ClientRecord, successor: Rival) -> None:
+    def take_out(self, context: ClientContext, record: ClientRecord, successor: Rival) -> None:
         """Delete the SAs of `record`, this gateway's last version. `successor` will get their counters."""
-        self._await_numbers(case, successor)
+        self._await_numbers(context, successor)
         self._outbox.do(RemoveClient(client=record.client, epoch=record.epoch, state=record.state))
 
     def release(self, record: ClientRecord) -> None:

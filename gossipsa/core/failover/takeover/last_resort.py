@@ -203,7 +203,7 @@ class LastResort(FailoverComponent):
         record, peers = self._store.get(context.client), self._peers
         if (
             record is None
-            or record.is_brought
+            or record.is_from_ticket
             or context.state not in _IDLE
             or context.client not in self._failures
         ):

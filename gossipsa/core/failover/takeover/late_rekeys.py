@@ -30,7 +30,7 @@ from __future__ import annotations
 
 import msgspec
 
-from gossipsa.core.failover.keys.numbers import TakerNumbers
+from gossipsa.core.failover.keys.numbers import TakeoverNumbers
 from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import Due
@@ -84,7 +84,7 @@ class _Probe(msgspec.Struct):
 class LateRekeys(FailoverComponent):
     """Probes the IKE_SAs that former owners negotiated late, at most one for each owned client."""
 
-    def __init__(self, shared: FailoverDependencies, *, numbers: TakerNumbers) -> None:
+    def __init__(self, shared: FailoverDependencies, *, numbers: TakeoverNumbers) -> None:
         super().__init__(shared)
         self.reinstallations = Reinstallations(shared, numbers=numbers, before=self._end_any)
         self.encapsulating: frozenset[str] = frozenset()
@@ -101,21 +101,21 @@ class LateRekeys(FailoverComponent):
         self._deadlines.on(Due.LATE_UPDATE, self._follow_update)
         self._deadlines.on(Due.ERASED, self._answer_again)
 
-    def hear_of_record(self, case: ClientContext, record: ClientRecord, *, now_ns: int) -> None:
+    def hear_of_record(self, context: ClientContext, record: ClientRecord, *, now_ns: int) -> None:
         """Look for an owned client's address update or IKE_SA rekey in a record with a lower epoch."""
-        if _has_missed_update(case, record.state.ike_sa) or _has_later_child(case, record):
-            self._updated[case.client] = record
-            self._deadlines.set(Due.LATE_UPDATE, case, now_ns + _YIELDED_NS)
-        is_here = self._advertised_addresses.is_address_here(case.ike_sa.local.address)
-        if is_here and _has_unknown_successor(case.record.state, record.state):
-            self._probe(case, record, now_ns)
+        if _has_missed_update(context, record.state.ike_sa) or _has_later_child(context, record):
+            self._updated[context.client] = record
+            self._deadlines.set(Due.LATE_UPDATE, context, now_ns + _YIELDED_NS)
+        is_here = self._advertised_addresses.is_address_here(context.ike_sa.local.address)
+        if is_here and _has_unknown_successor(context.record.state, record.state):
+            self._probe(context, record, now_ns)
 
-    def _probe(self, case: ClientContext, record: ClientRecord, now_ns: int, request: bytes = b"") -> None:
-        (local, remote), spis = _path_of(case), record.state.ike_sa.spis
+    def _probe(self, context: ClientContext, record: ClientRecord, now_ns: int, request: bytes = b"") -> None:
+        (local, remote), spis = _path_of(context), record.state.ike_sa.spis
         addresses = self._advertised_addresses
         if addresses.is_service_address(local.address) and not addresses.is_address_here(local.address):
             return
-        probe = self._probes.get(case.client)
+        probe = self._probes.get(context.client)
         if probe is not None and probe.redirect.spis == spis:
             probe.record = record
         elif probe is None and spis not in self._clients:
@@ -131,11 +131,11 @@ class LateRekeys(FailoverComponent):
                     paths=addresses.paths_from(local.address),
                 )
             except CallerError as error:
-                self._outbox.report("record-unusable", client=case.client, detail=str(error))
+                self._outbox.report("record-unusable", client=context.client, detail=str(error))
                 return
-            self._probes[case.client] = _Probe(record, redirect, request)
-            self._clients[spis] = case.client
-            self._send(case, now_ns)
+            self._probes[context.client] = _Probe(record, redirect, request)
+            self._clients[spis] = context.client
+            self._send(context, now_ns)
 
     def path_opened(self, spis: IkeSpis, *, now_ns: int) -> None:
         """Send the probe on this IKE_SA, if one was waiting for the path to the client to open."""
@@ -172,9 +172,9 @@ class LateRekeys(FailoverComponent):
 
     def _restart_takeover(self, context: ClientContext, probe: _Probe, now_ns: int) -> None:
         """Correct the copy. The takeover finds its record outdated, and begins again at once."""
-        if (kept := self._store.get(context.client)) is not None:
+        if (copy := self._store.get(context.client)) is not None:
             self._outbox.report("answer-lost", client=context.client, detail=_BEFORE_REKEY)
-            record = msgspec.structs.replace(_with_sas_of(kept, probe), sequence=kept.sequence + 1)
+            record = msgspec.structs.replace(_with_sas_of(copy, probe), sequence=copy.sequence + 1)
             self._store.put(RecordCopy(record=record))
             context.attempt.request = probe.request
             self._contexts.fire(context, Event.UNANSWERED, now_ns=now_ns)
@@ -335,7 +335,7 @@ def _path_of(context: ClientContext) -> tuple[Endpoint, Endpoint]:
 
 def _may_lack_ike_sa(context: ClientContext) -> bool:
     """True if an owned client may be waiting for a response to its IKE rekey that cannot be repeated."""
-    ids, taken = context.window, context.whereabouts.taken
+    ids, taken = context.window, context.evidence.taken
     if not (ids and ids.is_restored) and (taken is None or taken.state.ike_sa.spis != context.ike_sa.spis):
         # The IKE daemon repeats its response, and the client would answer the probe all the same.
         return False
@@ -358,7 +358,7 @@ def _before_rekey(spis: IkeSpis, data: bytes, record: ClientRecord) -> ClientRec
 
 def _deleted_by(data: bytes, context: ClientContext) -> list[ChildSa]:
     """Return the inherited CHILD_SAs that a client's request deletes, if an unseen rekey may precede it."""
-    taken, ike_sa = context.whereabouts.taken, context.ike_sa
+    taken, ike_sa = context.evidence.taken, context.ike_sa
     if taken is None or refuses_child_rekeys(ike_sa):
         return []
     # The IKE daemon may report the deletion before the request gets here.
@@ -385,7 +385,7 @@ def _has_missed_update(context: ClientContext, theirs: IkeSa) -> bool:
 
     A presumed owner yields to such a record instead (conflict.py).
     """
-    taken, ours = context.whereabouts.taken, context.ike_sa
+    taken, ours = context.evidence.taken, context.ike_sa
     if taken is None or context.owned.is_presumed or not _is_ahead(theirs, taken.state.ike_sa):
         return False
     is_same_path = (theirs.local.address, theirs.remote.address) == (
@@ -399,7 +399,7 @@ def _has_missed_update(context: ClientContext, theirs: IkeSa) -> bool:
 
 def _has_later_child(context: ClientContext, last: ClientRecord) -> bool:
     """True if a former owner has negotiated a CHILD_SA after the version that was taken over."""
-    taken = context.whereabouts.taken
+    taken = context.evidence.taken
     if taken is None or last.version <= taken.version:
         return False
     inherited = {each.inbound_spi for each in taken.state.children}
@@ -416,7 +416,7 @@ def _answered_twice(ours: ClientState, theirs: ClientState) -> list[int]:
 
 def _has_missed_rekey(context: ClientContext, last: ClientRecord) -> bool:
     """True if a former owner has replaced all the CHILD_SAs that the client was taken over with."""
-    taken, ours, theirs = context.whereabouts.taken, context.record.state, last.state
+    taken, ours, theirs = context.evidence.taken, context.record.state, last.state
     if taken is None or last.version <= taken.version:
         # A still earlier owner has other keys too, but older ones.
         return False

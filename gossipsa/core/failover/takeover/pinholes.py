@@ -22,7 +22,7 @@ from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.identifiers import ClientId, Endpoint
 
-DOORS_MAX = 4
+PINHOLES_MAX = 4
 """Pinholes per client."""
 OPEN_NS = 65_000_000_000
 """Lifetime of a pinhole after a keepalive. Agents send one every 20 s, and two in a row may be lost."""
@@ -79,13 +79,13 @@ class NatPinholes:
 
     def hear(self, event: PinholeKeepaliveReceived, *, now_ns: int) -> ClientId | None:
         """Handle a keepalive. Returns the client if the keepalive opened a new pinhole."""
-        record = self._store.of_ike_sa(event.knock.spis)
+        record = self._store.of_ike_sa(event.keepalive.spis)
         if record is None:
             self._answer(event, now_ns)
             return None
         open_pinholes = self.of(record.client, now_ns=now_ns)
         is_new = event.source not in open_pinholes
-        if is_new and len(open_pinholes) >= DOORS_MAX:
+        if is_new and len(open_pinholes) >= PINHOLES_MAX:
             return None
         known = self._pinholes.pop(record.client, {})
         self._pinholes[record.client] = {pinhole: known[pinhole] for pinhole in open_pinholes} | {
@@ -107,13 +107,13 @@ class NatPinholes:
             del self._own[client]
 
     def _answer(self, event: PinholeKeepaliveReceived, now_ns: int) -> None:
-        client = self._replicator.index.with_inbound_spi(event.knock.esp_spi)
+        client = self._replicator.index.with_inbound_spi(event.keepalive.esp_spi)
         owned = self._replicator.get(client) if client is not None else None
-        if client is None or owned is None or owned.record.state.ike_sa.spis != event.knock.spis:
+        if client is None or owned is None or owned.record.state.ike_sa.spis != event.keepalive.spis:
             return
         self._own[client] = now_ns
         self._own.move_to_end(client)
         version = event.source.address.version
-        addresses = [address for address in self._addresses.of_takers(owned) if address.version == version]
-        answer = encode_answer(event.knock, addresses)
+        addresses = [address for address in self._addresses.of_standbys(owned) if address.version == version]
+        answer = encode_answer(event.keepalive, addresses)
         self._outbox.do(SendIke(source=event.destination, destination=event.source, data=answer))

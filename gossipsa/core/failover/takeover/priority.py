@@ -64,11 +64,11 @@ class TakeoverPriority(FailoverComponent):
         if self._advertised_addresses.is_address_here(address) is not None:
             return []
         return [
-            holder
-            for holder in replicas
-            if holder == self._me
-            or (is_running(self._peers, holder) and self._peers.round_trip_ns(holder.gateway) <= _NEAR_NS)
-            if not drops_traffic(self._peers, holder.gateway)
+            replica
+            for replica in replicas
+            if replica == self._me
+            or (is_running(self._peers, replica) and self._peers.round_trip_ns(replica.gateway) <= _NEAR_NS)
+            if not drops_traffic(self._peers, replica.gateway)
         ]
 
     def wait_ns(self, replicas: tuple[GatewayInstance, ...], address: IpAddress) -> int:
@@ -81,29 +81,29 @@ class TakeoverPriority(FailoverComponent):
         if is_here is not None:
             return 0 if is_here else _ELSEWHERE_NS
         wait_ns = 0
-        for holder in self._nearer(replicas):
+        for replica in self._nearer(replicas):
             jitter_ns = self._random.randrange(_TURN_JITTER_NS)
-            wait_ns += 2 * self._peers.round_trip_ns(holder.gateway) + _TURN_MARGIN_NS + jitter_ns
+            wait_ns += 2 * self._peers.round_trip_ns(replica.gateway) + _TURN_MARGIN_NS + jitter_ns
         return wait_ns
 
-    def is_to_entrust(self, kept: PackedRecord) -> bool:
+    def is_to_entrust(self, copy: PackedRecord) -> bool:
         """True if waiting is useless, because the address's holder first needs our copy (custody.py)."""
-        return self._advertised_addresses.is_held_without_copies(kept.address, kept.replicas)
+        return self._advertised_addresses.is_held_without_copies(copy.address, copy.replicas)
 
     def former_owner_wait_ns(self, address: IpAddress) -> int:
         """Return how long to leave a released client to its replicas, or 0 if its service address is back."""
         return 0 if self._advertised_addresses.is_address_here(address) else FORMER_OWNER_WAIT_NS
 
-    def is_left_to_replicas(self, kept: PackedRecord) -> bool:
+    def is_left_to_replicas(self, copy: PackedRecord) -> bool:
         """True for the copy of a client released here, if a replica is live and the address is not back.
 
         That replica either has yet to reach the client or knows that the record is obsolete.
         """
-        if kept.owner != self._me.gateway or self._advertised_addresses.is_address_here(kept.address):
+        if copy.owner != self._me.gateway or self._advertised_addresses.is_address_here(copy.address):
             return False
-        if self.is_back_at(kept.epoch, kept.address):
+        if self.is_back_at(copy.epoch, copy.address):
             return False
-        return any(is_running(self._peers, each) for each in kept.replicas)
+        return any(is_running(self._peers, each) for each in copy.replicas)
 
     def is_back_at(self, epoch: Epoch, address: IpAddress) -> bool:
         """True if an earlier instance served a client at our own address, which the client's NAT lets in."""
@@ -127,15 +127,15 @@ class TakeoverPriority(FailoverComponent):
     def nearer_at_work_until_ns(self, owner: GatewayName, replicas: tuple[GatewayInstance, ...]) -> int:
         """Return until when nearer replicas count as busy with this owner's clients, or 0 if none was."""
         nearer = self._nearer(replicas)
-        return max((self._busy_until_ns.get((owner, holder.gateway), 0) for holder in nearer), default=0)
+        return max((self._busy_until_ns.get((owner, replica.gateway), 0) for replica in nearer), default=0)
 
     def _nearer(self, replicas: tuple[GatewayInstance, ...]) -> list[GatewayInstance]:
         nearer = []
-        for holder in replicas:
-            if holder == self._me:
+        for replica in replicas:
+            if replica == self._me:
                 break
-            if is_running(self._peers, holder):
-                nearer.append(holder)
+            if is_running(self._peers, replica):
+                nearer.append(replica)
         return nearer
 
 
@@ -166,10 +166,10 @@ class PendingTakeovers:
     client goes first.
     """
 
-    def __init__(self, owner: GatewayName, *, store: RecordStore, turns: TakeoverPriority) -> None:
+    def __init__(self, owner: GatewayName, *, store: RecordStore, priority: TakeoverPriority) -> None:
         self._owner = owner
         self._store = store
-        self._priority = turns
+        self._priority = priority
         self._clients: dict[ClientId, None] = {}
         self._groups: list[_Group] = []
         self._is_in_order = True
@@ -201,7 +201,7 @@ class PendingTakeovers:
         for group in self._groups:
             group.is_sifted = False
 
-    def order_anew(self) -> None:
+    def reorder(self) -> None:
         """Have the next `take` recompute the order, for example because a nearer replica has failed."""
         self._is_in_order = False
 
@@ -238,8 +238,8 @@ class PendingTakeovers:
                 if client not in self._clients:
                     continue
                 del self._clients[client]
-                kept = self._store.peek(client)
-                if kept is not None and kept.owner == self._owner:
+                copy = self._store.peek(client)
+                if copy is not None and copy.owner == self._owner:
                     at_most -= 1
                     yield client
         if self._ordering is None:
@@ -253,9 +253,9 @@ class PendingTakeovers:
         for start in range(0, len(clients), _ORDERED_AT_ONCE):
             if start:
                 yield
-            for client, kept in self._still_kept(clients[start : start + _ORDERED_AT_ONCE]):
-                activities[client] = kept.activity
-                counts[id(kept.replicas), id(kept.address)] += 1
+            for client, copy in self._still_stored(clients[start : start + _ORDERED_AT_ONCE]):
+                activities[client] = copy.activity
+                counts[id(copy.replicas), id(copy.address)] += 1
         ordered = sorted(filter(self._clients.__contains__, activities), key=activities.__getitem__)
         self._clients = dict.fromkeys(ordered)
         ours = _Group(self._now_ns)
@@ -265,33 +265,33 @@ class PendingTakeovers:
             if len(ordered) > _ORDERED_AT_ONCE:
                 yield
             further: dict[_Group, list[ClientId]] = {}
-            for client, kept in self._still_kept(ordered[max(0, end - _ORDERED_AT_ONCE) : end]):
-                key = id(kept.replicas), id(kept.address)
+            for client, copy in self._still_stored(ordered[max(0, end - _ORDERED_AT_ONCE) : end]):
+                key = id(copy.replicas), id(copy.address)
                 shares = groups.get(key)
                 if shares is None:
-                    shares = groups[key] = self._shares(kept, counts[key], ours, self._now_ns)
+                    shares = groups[key] = self._shares(copy, counts[key], ours, self._now_ns)
                     self._groups += [group for group in shares if group is not ours]
-                further.setdefault(shares[kept.share % len(shares)], []).append(client)
+                further.setdefault(shares[copy.share % len(shares)], []).append(client)
             for group, less_active in further.items():
                 group.clients[:0] = less_active
                 group.is_sifted = False
 
-    def _still_kept(self, clients: Iterable[ClientId]) -> Iterator[tuple[ClientId, PackedRecord]]:
+    def _still_stored(self, clients: Iterable[ClientId]) -> Iterator[tuple[ClientId, PackedRecord]]:
         """Yield the clients whose copies still name this owner, and forget the others."""
         for client in clients:
-            kept = self._store.peek(client)
-            if kept is not None and kept.owner == self._owner:
-                yield client, kept
+            copy = self._store.peek(client)
+            if copy is not None and copy.owner == self._owner:
+                yield client, copy
             else:
                 self._clients.pop(client, None)
 
-    def _shares(self, kept: PackedRecord, clients: int, ours: _Group, now_ns: int) -> list[_Group]:
-        """Return the groups for clients with the replicas and address of `kept`.
+    def _shares(self, copy: PackedRecord, clients: int, ours: _Group, now_ns: int) -> list[_Group]:
+        """Return the groups for clients with the replicas and address of `copy`.
 
         There is one group for each sharing replica if the number of `clients` is large, and otherwise one.
         """
-        replicas, address = kept.replicas, kept.address
-        if self._priority.is_to_entrust(kept):
+        replicas, address = copy.replicas, copy.address
+        if self._priority.is_to_entrust(copy):
             return [ours]
         sharing = self._priority.sharing(replicas, address) if clients > SHARED_MIN else []
         shares = []

@@ -10,11 +10,11 @@ meanwhile needs the notification too, because it adopts its clients from its IKE
 from __future__ import annotations
 
 from gossipsa.core.model.effects import RememberCalledOwners
-from gossipsa.core.model.failover_messages import TellOfCalls
+from gossipsa.core.model.failover_messages import ReportRedirects
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.identifiers import GatewayInstance, GatewayName
 
-CALLED_OWNERS_MAX = 256
+REDIRECTED_OWNERS_MAX = 256
 _RECLAIM_NS = 10_000_000_000
 """An owner that restarts within this time of the notification has not reclaimed its clients yet."""
 
@@ -31,7 +31,7 @@ class RedirectedOwners:
 
     def __init__(self, *, outbox: Outbox, earlier: tuple[GatewayInstance, ...]) -> None:
         self._outbox = outbox
-        self._earlier = dict.fromkeys(earlier[:CALLED_OWNERS_MAX])
+        self._earlier = dict.fromkeys(earlier[:REDIRECTED_OWNERS_MAX])
         self._ours: dict[GatewayInstance, None] = {}
         self._alive_ns: dict[GatewayName, int] = {}
         """Since when each owner in `_ours` has been alive again, and receiving our reports."""
@@ -59,7 +59,7 @@ class RedirectedOwners:
             del self._to_notify_again[name]
         else:
             return
-        self._outbox.send(name, TellOfCalls())
+        self._outbox.send(name, ReportRedirects())
 
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
         """Start the time after which an owner that is alive again is forgotten.
@@ -87,4 +87,4 @@ class RedirectedOwners:
 
     def _remember(self) -> None:
         owners = tuple({**self._ours, **self._earlier})
-        self._outbox.do(RememberCalledOwners(owners=owners[:CALLED_OWNERS_MAX]))
+        self._outbox.do(RememberCalledOwners(owners=owners[:REDIRECTED_OWNERS_MAX]))

@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from gossipsa.core.failover.keys.numbers import TakerNumbers
+from gossipsa.core.failover.keys.numbers import TakeoverNumbers
 from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
@@ -29,7 +29,11 @@ class Reinstallations(FailoverComponent):
     """
 
     def __init__(
-        self, shared: FailoverDependencies, *, numbers: TakerNumbers, before: Callable[[ClientContext], None]
+        self,
+        shared: FailoverDependencies,
+        *,
+        numbers: TakeoverNumbers,
+        before: Callable[[ClientContext], None],
     ) -> None:
         super().__init__(shared)
         self._numbers, self._before = numbers, before
@@ -38,7 +42,7 @@ class Reinstallations(FailoverComponent):
         """Return why an owned client may not be reinstalled now, or ""."""
         if context.state is not State.OURS or self._shared.address_stops.get(context.ike_sa.local.address):
             return "it is being moved"
-        if context.is_contested or context.open_call or context.ended_call:
+        if context.is_contested or context.open_redirect or context.ended_redirect:
             return "another gateway may be serving it"
         if self._has_ended(context):
             return "its session has ended"
@@ -80,7 +84,7 @@ class Reinstallations(FailoverComponent):
         )
         state = msgspec.structs.replace(ours.state, children=(*ours.state.children, *placeholders))
         record = msgspec.structs.replace(ours.with_counters(()), state=state)
-        record = msgspec.structs.replace(record, keys=ours.keys + record.as_brought().keys[-len(lost) :])
+        record = msgspec.structs.replace(record, keys=ours.keys + record.as_from_ticket().keys[-len(lost) :])
         return self.take_again(context, record, self.attempt_for(context, record), now_ns, cause=cause)
 
     def attempt_for(self, context: ClientContext, record: ClientRecord) -> TakeoverAttempt:

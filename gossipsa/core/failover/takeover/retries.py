@@ -95,7 +95,7 @@ class TakeoverRetries(FailoverComponent):
         attempt.consented = False
         if is_served or attempt.over or record is None:
             if is_served:
-                self._notices.tell_of_call(context, attempt.owner, OfferOutcome.GAVE_UP)
+                self._notices.report_redirect(context, attempt.owner, OfferOutcome.GAVE_UP)
             self._contexts.fire(context, Event.ABANDONED, now_ns=now_ns)
             if record is not None and (is_served or self._peers.is_alive(record.owner)):
                 # A restarted owner did not get this record if the client was installed here when it asked.
@@ -103,8 +103,8 @@ class TakeoverRetries(FailoverComponent):
             return
         may_have_ended = attempt.may_have_ended or self._ike_daemon.has_terminated(record)
         if may_have_ended and context.cause is Event.REMOVED and not attempt.failure:
-            for holder in record.replicas:
-                self._outbox.send(holder.gateway, DropRecords(versions=(RecordVersion.of(record),)))
+            for replica in record.replicas:
+                self._outbox.send(replica.gateway, DropRecords(versions=(RecordVersion.of(record),)))
             self._give_up(context, now_ns)
             return
         attempt.has_failed = True
@@ -146,8 +146,8 @@ class TakeoverRetries(FailoverComponent):
     def _end_claim(self, context: ClientContext, record: ClientRecord) -> None:
         """Let the next replica try. It would otherwise wait for this takeover's outcome."""
         attempt = context.attempt
-        others = dict.fromkeys(holder.gateway for holder in (*record.replicas, *attempt.entrusted))
-        for name in self._peers.live() if attempt.is_brought else others:
+        others = dict.fromkeys(replica.gateway for replica in (*record.replicas, *attempt.entrusted))
+        for name in self._peers.live() if attempt.is_from_ticket else others:
             if name != self._me.gateway and self._peers.is_live(name):
                 self._notices.end_claim(name, context.client, attempt.ended_claim)
 
@@ -171,7 +171,7 @@ class TakeoverRetries(FailoverComponent):
         is_waiting = self._why_not_retry(context, now_ns) is Reason.ASLEEP
         if is_waiting and self._is_abandoned(context, now_ns):
             self._give_up(context, now_ns)
-        elif redirect and is_waiting and now_ns < until_ns and (tests := redirect.way_tests()) is not None:
+        elif redirect and is_waiting and now_ns < until_ns and (tests := redirect.path_tests()) is not None:
             # mark: sleeper-tested
             for effect in redirect.as_effects(tests):
                 self._outbox.do(effect)
@@ -190,8 +190,8 @@ class TakeoverRetries(FailoverComponent):
         return why_not_serve(ClientFacts(self._shared, context, Step.QUEUE, now_ns))
 
     def _hold_ns(self, context: ClientContext) -> int:
-        kept = self._store.peek(context.client)
-        return self._settings.hold_ns if kept is None else self._sleepers.hold_ns(kept.address)
+        copy = self._store.peek(context.client)
+        return self._settings.hold_ns if copy is None else self._sleepers.hold_ns(copy.address)
 
     def retry_or_give_up(self, context: ClientContext, now_ns: int) -> None:
         """Retry a held client, or drop the copy once `hold_ns` has passed."""
@@ -213,9 +213,9 @@ class TakeoverRetries(FailoverComponent):
 
     def _give_up(self, context: ClientContext, now_ns: int) -> None:
         self._outbox.report("client-given-up", client=context.client, gateway=context.attempt.owner)
-        kept = self._store.peek(context.client)
-        if kept is not None:
-            self._store.drop(context.client, kept.epoch)
+        copy = self._store.peek(context.client)
+        if copy is not None:
+            self._store.drop(context.client, copy.epoch)
         self._contexts.fire(context, Event.ABANDONED, now_ns=now_ns)
 
     def leave_to_owner(self, context: ClientContext, now_ns: int) -> bool:

@@ -56,27 +56,27 @@ class Facts:
 
     @property
     def has_lost_address(self) -> bool:
-        return self.address is not None and not self.shared.told_addresses.is_address_here(self.address)
+        return self.address is not None and not self.shared.advertised_addresses.is_address_here(self.address)
 
     @property
     def is_sole_holder(self) -> bool:
-        return self.address is not None and self.shared.told_addresses.is_held_alone(self.address)
+        return self.address is not None and self.shared.advertised_addresses.is_held_alone(self.address)
 
     @property
     def is_address_reached(self) -> bool:
-        return self.address is not None and self.shared.told_addresses.is_reached(self.address)
+        return self.address is not None and self.shared.advertised_addresses.is_reached(self.address)
 
     @property
     def is_address_routed(self) -> bool:
-        return self.address is not None and self.shared.told_addresses.is_routed(self.address)
+        return self.address is not None and self.shared.advertised_addresses.is_routed(self.address)
 
     @property
     def may_serve_released(self) -> bool:
-        return self.address is not None and self.shared.told_addresses.may_serve_released(self.address)
+        return self.address is not None and self.shared.advertised_addresses.may_serve_released(self.address)
 
     @property
     def may_serve_unheard(self) -> bool:
-        return self.address is not None and self.shared.told_addresses.may_serve_unheard(self.address)
+        return self.address is not None and self.shared.advertised_addresses.may_serve_unheard(self.address)
 
 
 @dataclass(kw_only=True)
@@ -117,10 +117,10 @@ class ClientFacts(Facts):
         )
         self._context = context
         self._attempt = attempt
-        self._addresses = shared.told_addresses
+        self._addresses = shared.advertised_addresses
         self._copy = shared.store.peek(context.client)
         self.is_switchover = attempt.consented
-        self.is_from_ticket = attempt.is_brought
+        self.is_from_ticket = attempt.is_from_ticket
         self.is_in_crowd = attempt.is_in_crowd
         self.may_have_ended = attempt.may_have_ended or shared.ike_daemon.has_terminated(attempt.record)
         self.has_reconnected = attempt.may_be_replaced

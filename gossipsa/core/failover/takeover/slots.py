@@ -149,8 +149,8 @@ class TakeoverSlots(FailoverComponent):
         redirect is still retransmitted.
         """
         while self._redirecting:
-            client, called_ns = next(iter(self._redirecting.items()))
-            if called_ns >= sent_before_ns:
+            client, sent_ns = next(iter(self._redirecting.items()))
+            if sent_ns >= sent_before_ns:
                 return
             del self._redirecting[client]
             self._retried.discard(client)

@@ -18,7 +18,7 @@ from gossipsa.identifiers import Endpoint, GatewayName
 from gossipsa.ipsec.security_association import IkeSpis
 
 STANDING_BY_MAX = 65_536
-"""As many as the rate limit (`KNOCKS_A_SECOND_MAX`) admits before the first entries expire."""
+"""As many as the rate limit (`KEEPALIVES_A_SECOND_MAX`) admits before the first entries expire."""
 _MISSED_NS = 21_000_000_000
 """An agent that is awake sends a keepalive every 20 s."""
 

@@ -12,7 +12,7 @@ The holder of a `lan` or `command` address also commits the clients that stay si
 from __future__ import annotations
 
 from gossipsa.core.failover.keys.lifetimes import Lifetimes
-from gossipsa.core.failover.keys.numbers import TakerNumbers
+from gossipsa.core.failover.keys.numbers import TakeoverNumbers
 from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.contact import may_contact
@@ -53,28 +53,30 @@ class Takeovers(FailoverComponent):
         self,
         shared: FailoverDependencies,
         *,
-        turns: TakeoverPriority,
-        numbers: TakerNumbers,
+        priority: TakeoverPriority,
+        numbers: TakeoverNumbers,
         lifetimes: Lifetimes,
         redirected_owners: RedirectedOwners,
-        open_doors: NatPinholes,
+        pinholes: NatPinholes,
         dead_gateways: DeadGateways,
     ) -> None:
         super().__init__(shared)
-        self._priority = turns
+        self._priority = priority
         self._numbers = numbers
         self._redirected_owners = redirected_owners
-        self._pinholes = open_doors
+        self._pinholes = pinholes
         self._dead_gateways = dead_gateways
         self.installs = self._installs = Installs(shared, numbers=numbers, lifetimes=lifetimes)
         self._slots = TakeoverSlots(shared)
-        self.retries = TakeoverRetries(shared, priority=turns, installs=self._installs, lifetimes=lifetimes)
+        self.retries = TakeoverRetries(
+            shared, priority=priority, installs=self._installs, lifetimes=lifetimes
+        )
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
         self.reinstallations = self.late_rekeys.reinstallations
         self._deferred: dict[ClientId, ClientContext] = {}
-        """Takeovers whose installation is deferred: see `call_quietly`."""
+        """Takeovers whose installation is deferred: see `redirect_quietly`."""
 
-        self._contexts.when_entered(State.KEPT, self._end, since=IN_TAKEOVER)
+        self._contexts.when_entered(State.REPLICA, self._end, since=IN_TAKEOVER)
         self._contexts.when_entered(State.WAITING, self._wait, since=IN_TAKEOVER)
         self._contexts.when_waited(State.WAITING, self._wait_timed_out)
         self._contexts.when_entered(State.INSTALLING, self._install)
@@ -158,12 +160,12 @@ class Takeovers(FailoverComponent):
 
     def hurry_if_last(self, client: ClientId, *, now_ns: int) -> None:
         """Shorten the wait for one released client, if it has no live replica left."""
-        context, kept = self._contexts.detach(client), self._store.peek(client)
-        if context is None or kept is None or context.state is not State.WAITING:
+        context, copy = self._contexts.detach(client), self._store.peek(client)
+        if context is None or copy is None or context.state is not State.WAITING:
             return
         # A client of a service address is taken over when the address comes back.
-        has_address = self._advertised_addresses.is_service_address(kept.address)
-        if not has_address and not self._priority.is_left_to_replicas(kept):
+        has_address = self._advertised_addresses.is_service_address(copy.address)
+        if not has_address and not self._priority.is_left_to_replicas(copy):
             # mark: released-client-taken-back
             self._contexts.wait(context, until_ns=now_ns + _PROBED_NS)
 
@@ -183,16 +185,16 @@ class Takeovers(FailoverComponent):
         self._installs.note_installed(context, record, state, now_ns)
         self._contexts.fire(context, Event.FORWARDED, now_ns=now_ns)
 
-    def continue_called(
+    def continue_redirected(
         self, context: ClientContext, record: ClientRecord, *, due_ns: int, now_ns: int
     ) -> None:
         """Retransmit a burst's redirect from `due_ns` on. The client is installed after its response."""
-        if (kept := self._store.peek(context.client)) is not None:
-            record = record.with_ceilings({key.outbound_spi: key.ceiling for key in kept.keys})
-            record = record.with_counters(kept.read_counters())
+        if (copy := self._store.peek(context.client)) is not None:
+            record = record.with_ceilings({key.outbound_spi: key.ceiling for key in copy.keys})
+            record = record.with_counters(copy.read_counters())
         context.attempt.record, context.attempt.ranges = record, self._numbers.free_ranges(record)
         self._contexts.note_inbound_spis(context, *(child.inbound_spi for child in record.state.children))
-        self._contexts.fire(context, Event.CALLED, now_ns=now_ns)
+        self._contexts.fire(context, Event.REDIRECTED, now_ns=now_ns)
         self._contexts.wait(context, until_ns=due_ns)
 
     def _note_burst(self, context: ClientContext, now_ns: int) -> None:
@@ -249,12 +251,12 @@ class Takeovers(FailoverComponent):
     def fill_slots(self, *, has_backlog: bool = False, now_ns: int) -> None:
         self._slots.fill(has_backlog=has_backlog, now_ns=now_ns)
 
-    def take_turn(self, case: ClientContext, now_ns: int) -> None:
-        if self._why_not_install(case, now_ns):
+    def take_turn(self, context: ClientContext, now_ns: int) -> None:
+        if self._why_not_install(context, now_ns):
             # mark: standby-waits-for-address
-            self.retries.await_address(case, now_ns)
+            self.retries.await_address(context, now_ns)
         else:
-            self._slots.claim(case, now_ns)
+            self._slots.claim(context, now_ns)
 
     def _why_not_install(self, context: ClientContext, now_ns: int) -> Reason | None:
         return why_not_serve(ClientFacts(self._shared, context, Step.INSTALL, now_ns))
@@ -288,25 +290,25 @@ class Takeovers(FailoverComponent):
         owner's clients. A copy made by `stand_by` is not used while a replica is live, or while a
         replica's IKE daemon may be serving the client.
         """
-        kept, until_ns = self._store.peek(context.client), 0
-        if kept is not None and self._priority.is_left_to_replicas(kept):
+        copy, until_ns = self._store.peek(context.client), 0
+        if copy is not None and self._priority.is_left_to_replicas(copy):
             if context.client not in self._shared.departures and context.client not in self._shared.entrusted:
-                self.drop_copy(context.client, kept.epoch, now_ns=now_ns)
+                self.drop_copy(context.client, copy.epoch, now_ns=now_ns)
                 return
             until_ns = now_ns + FORMER_OWNER_WAIT_NS
-        elif kept is not None and kept.owner == self._me.gateway and self._may_be_served(kept):
+        elif copy is not None and copy.owner == self._me.gateway and self._may_be_served(copy):
             until_ns = now_ns + _PROBED_NS
-        elif kept is not None and context.attempt.promised == kept.epoch:
-            until_ns = self._priority.nearer_at_work_until_ns(context.attempt.owner, kept.replicas)
+        elif copy is not None and context.attempt.promised == copy.epoch:
+            until_ns = self._priority.nearer_at_work_until_ns(context.attempt.owner, copy.replicas)
         if now_ns < until_ns:
             self._contexts.wait(context, until_ns=until_ns)
         else:
             self.take_turn(context, now_ns)
 
-    def _may_be_served(self, kept: PackedRecord) -> bool:
-        if self._advertised_addresses.is_address_here(kept.address):
+    def _may_be_served(self, copy: PackedRecord) -> bool:
+        if self._advertised_addresses.is_address_here(copy.address):
             return False
-        return any(self._dead_gateways.is_vetoed(holder.gateway) for holder in kept.replicas)
+        return any(self._dead_gateways.is_vetoed(replica.gateway) for replica in copy.replicas)
 
     def _install(self, context: ClientContext, now_ns: int) -> None:
         """Enter `installing`: check for clashes with other clients, and install the SAs or defer that."""
@@ -316,7 +318,7 @@ class Takeovers(FailoverComponent):
             self.failed(context, "its service address has left this gateway", now_ns=now_ns)
             return
         if any(other != record.client for other in self._replicator.index.of_peer(record.state)):
-            self.call_quietly(context, now_ns=now_ns)
+            self.redirect_quietly(context, now_ns=now_ns)
         if attempt.is_deferred and self._is_served_here(record):
             # An IKE_SA can be installed only once: see connections.py.
             # mark: twin-record-noted
@@ -351,9 +353,9 @@ class Takeovers(FailoverComponent):
         elif self._final_state(context) is None:
             self._probe_path(attempt)
 
-    def installed(self, case: ClientContext, *, now_ns: int) -> None:
+    def installed(self, context: ClientContext, *, now_ns: int) -> None:
         """Continue with a client whose SAs are in the kernel."""
-        self._contexts.fire(case, Event.INSTALLED, now_ns=now_ns)
+        self._contexts.fire(context, Event.INSTALLED, now_ns=now_ns)
 
     def _is_served_here(self, record: ClientRecord) -> bool:
         """True if an owned client has the same IKE_SA as `record`."""
@@ -368,7 +370,7 @@ class Takeovers(FailoverComponent):
     def _probe_path(self, attempt: TakeoverAttempt) -> None:
         """Probe the path from a service address during installation, so the redirect is not delayed."""
         if attempt.redirect is not None:
-            for effect in attempt.redirect.as_effects(attempt.redirect.way_tests() or ()):
+            for effect in attempt.redirect.as_effects(attempt.redirect.path_tests() or ()):
                 self._outbox.do(effect)
 
     def _redirect_ready(self, context: ClientContext, now_ns: int) -> None:
@@ -405,15 +407,15 @@ class Takeovers(FailoverComponent):
     def _final_state(self, context: ClientContext) -> FinalState | None:
         """Return the former owner's statement, if it is exact, and describes what this takeover has."""
         state, _ = self._shared.final_states.get(context.client, (None, 0))
-        attempt, kept = context.attempt, self._store.peek(context.client)
-        if state is None or state.doubt or kept is None or attempt.record is None or not attempt.released:
+        attempt, copy = context.attempt, self._store.peek(context.client)
+        if state is None or state.doubt or copy is None or attempt.record is None or not attempt.released:
             return None
         is_contacted = attempt.redirect is not None and attempt.redirect.end_message_id > 0
         if (
             is_contacted
             or attempt.has_lost_rival
-            or kept.epoch != state.epoch
-            or kept.sequence < state.sequence
+            or copy.epoch != state.epoch
+            or copy.sequence < state.sequence
         ):
             return None
         return state if digest_of(attempt.record.state) == state.digest else None
@@ -498,11 +500,11 @@ class Takeovers(FailoverComponent):
             self._notices.tell_owner(attempt.owner, context.client, attempt.base, OfferOutcome.SERVING)
 
     def _end(self, context: ClientContext, _: int) -> None:
-        """Enter `kept` after a takeover: tell a live owner if its client may have been redirected."""
+        """Enter `copy` after a takeover: tell a live owner if its client may have been redirected."""
         attempt = context.attempt
         self._deferred.pop(context.client, None)
         if context.cause is Event.OWNER_ALIVE:
-            self._notices.leave_called_to(context, attempt.owner)
+            self._notices.ask_to_reclaim(context, attempt.owner)
             # mark: client-returned-to-restarted-owner
             if attempt.epoch != attempt.base and (record := self._store.get(context.client)) is not None:
                 # A restarted owner did not get this record if it asked for it after the claim.
@@ -510,11 +512,11 @@ class Takeovers(FailoverComponent):
 
     # Inputs during a takeover
 
-    def failed(self, case: ClientContext, reason: str, *, now_ns: int) -> None:
+    def failed(self, context: ClientContext, reason: str, *, now_ns: int) -> None:
         """Fire FAILED because a step of the takeover could not be carried out."""
-        if case.state is State.INSTALLING:
-            case.attempt.failure = reason
-        self._contexts.fire(case, Event.FAILED, now_ns=now_ns)
+        if context.state is State.INSTALLING:
+            context.attempt.failure = reason
+        self._contexts.fire(context, Event.FAILED, now_ns=now_ns)
 
     def superseded(
         self, client: ClientId, epoch: Epoch | None, *, by: GatewayName | None = None, now_ns: int
@@ -531,7 +533,7 @@ class Takeovers(FailoverComponent):
             return
         context.attempt.over = True
         if by is not None:
-            self._notices.leave_called_to(context, by)
+            self._notices.ask_to_reclaim(context, by)
         self._contexts.fire(context, Event.SUPERSEDED, now_ns=now_ns)
 
     def drop_copy(
@@ -549,26 +551,26 @@ class Takeovers(FailoverComponent):
             next_message_id = redirect.message_ids_left().start if redirect is not None else 0
             self._notices.tell_owner(owner, twin.client, twin.epoch, OfferOutcome.GAVE_UP, next_message_id)
 
-    def released(self, case: ClientContext, *, now_ns: int) -> None:
+    def released(self, context: ClientContext, *, now_ns: int) -> None:
         """Record that the owner is alive but has released the client. Redirect or retry it again at once."""
-        attempt = case.attempt
+        attempt = context.attempt
         is_new = not attempt.released
         attempt.released = True
-        if is_new and case.state is State.REDIRECTING and attempt.redirect is not None:
-            called, newest = attempt.record, self._store.get(case.client)
-            if called and newest and newest.state.ike_sa.remote != called.state.ike_sa.remote:
+        if is_new and context.state is State.REDIRECTING and attempt.redirect is not None:
+            redirected, newest = attempt.record, self._store.get(context.client)
+            if redirected and newest and newest.state.ike_sa.remote != redirected.state.ike_sa.remote:
                 # The client roamed during the redirect, and updated its address with the owner.
                 attempt.redirect.remote = attempt.remote or newest.state.ike_sa.remote
             # mark: redirect-restarted
             attempt.redirect.begin_again()
-            self._send_redirect(case, now_ns)
+            self._send_redirect(context, now_ns)
         # mark: held-client-retried
-        elif is_new and case.state is State.HELD:
-            self.retries.retry(case, now_ns)
-        elif is_new and case.state is State.REMOVING:
+        elif is_new and context.state is State.HELD:
+            self.retries.retry(context, now_ns)
+        elif is_new and context.state is State.REMOVING:
             attempt.is_release_unused = True
 
-    def call_now(self, spis: IkeSpis, *, now_ns: int) -> None:
+    def redirect_now(self, spis: IkeSpis, *, now_ns: int) -> None:
         """Redirect or retry at once, because the path to this IKE_SA's client has just become usable."""
         self.late_rekeys.path_opened(spis, now_ns=now_ns)
         for context in self._contexts.listening_on(spis):
@@ -579,10 +581,10 @@ class Takeovers(FailoverComponent):
             elif context.state is State.INSTALLING:
                 self._probe_path(context.attempt)
 
-    def call_again(self, case: ClientContext, *, now_ns: int) -> None:
+    def redirect_again(self, context: ClientContext, *, now_ns: int) -> None:
         """Redirect a client at once that has just been heard. Its earlier silence ends no switchover."""
-        case.attempt.redirecting.sendings = 0
-        self._send_redirect(case, now_ns)
+        context.attempt.redirecting.sendings = 0
+        self._send_redirect(context, now_ns)
 
     def esp_seen(self, spi: int, source: Endpoint, address: IpAddress, *, now_ns: int) -> None:
         """Look for a silent client at the new NAT port from which its SPI has come to a service address.
@@ -599,9 +601,9 @@ class Takeovers(FailoverComponent):
                 # mark: new-nat-port-tried
                 attempt.heard_at(source)
                 redirect.begin_again()
-                self.call_now(redirect.spis, now_ns=now_ns)
+                self.redirect_now(redirect.spis, now_ns=now_ns)
 
-    def door_opened(self, client: ClientId, door: Endpoint, *, now_ns: int) -> None:
+    def pinhole_opened(self, client: ClientId, pinhole: Endpoint, *, now_ns: int) -> None:
         """Send the pending redirect through a newly opened NAT pinhole, or retry a held client."""
         context = self._contexts.detach(client)
         if (
@@ -612,7 +614,7 @@ class Takeovers(FailoverComponent):
         ):
             for data in redirect.for_further_address():
                 self._outbox.do(
-                    SendRedirect(client=client, source=redirect.local, destination=door, data=data)
+                    SendRedirect(client=client, source=redirect.local, destination=pinhole, data=data)
                 )
         else:
             self.try_again(client, now_ns=now_ns)
@@ -629,27 +631,27 @@ class Takeovers(FailoverComponent):
             if context.attempt.failure:
                 self.try_again(context.client, now_ns=now_ns)
 
-    def call_quietly(self, case: ClientContext, *, now_ns: int) -> None:
+    def redirect_quietly(self, context: ClientContext, *, now_ns: int) -> None:
         """Defer the installation until the client answers, and remove any SAs that are already installed.
 
         This gateway serves another connection of the same peer, whose traffic the takeover's outbound block
         would interrupt (connections.py).
         """
-        attempt, installed = case.attempt, case.installed
-        if case.state is State.ACTIVATING:
+        attempt, installed = context.attempt, context.installed
+        if context.state is State.ACTIVATING:
             return
-        if installed.provisional is not None and case.state in (State.INSTALLING, *AWAITING_CLIENT):
-            if attempt.redirect is None and not self._installs.prepare_redirect(case):
-                self._contexts.fire(case, Event.SUPERSEDED, now_ns=now_ns)
+        if installed.provisional is not None and context.state in (State.INSTALLING, *AWAITING_CLIENT):
+            if attempt.redirect is None and not self._installs.prepare_redirect(context):
+                self._contexts.fire(context, Event.SUPERSEDED, now_ns=now_ns)
                 return
-            self._installs.uninstall(case)
+            self._installs.uninstall(context)
             installed.provisional = None
-            if case.state is State.READY and attempt.redirect and attempt.redirect.answered is None:
-                self._contexts.fire(case, Event.SLOT_FREE, now_ns=now_ns)
+            if context.state is State.READY and attempt.redirect and attempt.redirect.answered is None:
+                self._contexts.fire(context, Event.SLOT_FREE, now_ns=now_ns)
         if not attempt.is_deferred:
             attempt.defer_install(now_ns)
-            self._deferred[case.client] = case
+            self._deferred[context.client] = context
 
-    def called_quietly(self) -> list[tuple[ClientId, int]]:
+    def redirected_quietly(self) -> list[tuple[ClientId, int]]:
         """Return the clients whose installation is deferred, held ones included, and since when."""
         return [(client, context.attempt.deferred_ns or 0) for client, context in self._deferred.items()]

@@ -146,14 +146,14 @@ class AddressBook(FailoverComponent):
                 del home.held[client]
                 home.is_current = False
         new = (
-            kept
+            copy
             for context in self._contexts.takeovers()
             if context.client not in self._awaited and not context.attempt.consented
             if context.state is State.HELD or self._peers.is_alive(context.attempt.owner)
-            if (kept := self._store.peek(context.client)) is not None and kept.virtual_addresses
+            if (copy := self._store.peek(context.client)) is not None and copy.virtual_addresses
         )
-        for kept in islice(new, _AWAITED_PER_SECOND):
-            record = kept.unpack()
+        for copy in islice(new, _AWAITED_PER_SECOND):
+            record = copy.unpack()
             self._awaited[record.client] = record.home
             if record.home not in ("", self._me.gateway):
                 home = self._homes.setdefault(record.home, _Home())

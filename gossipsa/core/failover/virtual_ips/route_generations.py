@@ -54,7 +54,7 @@ class RouteGenerations(FailoverComponent):
         ):
             self._recent.popitem(last=False)
 
-    def supersede(self, case: ClientContext, others: Iterable[ClientRecord], *, now_ns: int) -> None:
+    def supersede(self, context: ClientContext, others: Iterable[ClientRecord], *, now_ns: int) -> None:
         """Make an owned client's routes win over those of the same peer's other connections.
 
         Args:
@@ -62,18 +62,18 @@ class RouteGenerations(FailoverComponent):
         """
         # Matching a remembered generation is enough: every former owner's route has a lower one.
         generations = [
-            self._remembered(key, now_ns) for key in self._replicator.index.peer_keys_of(case.client)
+            self._remembered(key, now_ns) for key in self._replicator.index.peer_keys_of(context.client)
         ]
         generations += [other.route_generation + 1 for other in others]
-        if case.record.epoch.counter == 1:
-            generations.append(self._advertised_addresses.route_floor(case.ike_sa.local.address))
-        self.raise_to(case, max(generations, default=0))
-        self.note(case.record, now_ns=now_ns)
+        if context.record.epoch.counter == 1:
+            generations.append(self._advertised_addresses.route_floor(context.ike_sa.local.address))
+        self.raise_to(context, max(generations, default=0))
+        self.note(context.record, now_ns=now_ns)
 
-    def raise_to(self, case: ClientContext, generation: int) -> None:
+    def raise_to(self, context: ClientContext, generation: int) -> None:
         """Give an owned client at least this route generation."""
-        if self._replicator.raise_route_generation(case.client, generation):
-            self._outbox.do(route_of(case.record))
+        if self._replicator.raise_route_generation(context.client, generation):
+            self._outbox.do(route_of(context.record))
 
     def _remembered(self, key: bytes, now_ns: int) -> int:
         generation, since_ns = self._recent.get(key, (0, now_ns))

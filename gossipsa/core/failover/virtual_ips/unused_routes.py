@@ -22,7 +22,7 @@ class UnusedRoutes:
         self._due_ns: int | None = None
 
     def started(self, *, now_ns: int) -> None:
-        """Schedule the cleanup, leaving time for the existing clients to be found."""
+        """Schedule the cleanup, leaving time for the existing clients to be adopted."""
         self._due_ns = now_ns + SETTLING_NS
 
     def tick(self, *, now_ns: int) -> None:

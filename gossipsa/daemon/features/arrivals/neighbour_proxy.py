@@ -82,7 +82,7 @@ class NeighbourProxy:
         stays_in_farp = change.cause is OwnershipCause.MOVED or client in self._imported or bool(self.stale)
         if after is None:
             self._imported.discard(client)
-        elif before is None and (change.cause is not OwnershipCause.CONNECTED or after.found_ike_sa):
+        elif before is None and (change.cause is not OwnershipCause.CONNECTED or after.adopted_ike_sa):
             self._imported.add(client)
         if self._networks is None:
             return

@@ -63,14 +63,14 @@ _EVENTS = (
 )
 
 
-class ConnectionsFeature(Feature):
+class ConntrackFeature(Feature):
     title = "Connections"
     events = _EVENTS
 
     def task(self, configuration: Configuration) -> OpenTask | None:
-        from gossipsa.daemon.features.conntrack.task import ConnectionsTask  # noqa: PLC0415
+        from gossipsa.daemon.features.conntrack.task import ConntrackTask  # noqa: PLC0415
 
-        return ConnectionsTask
+        return ConntrackTask
 
     def check_gateway(self, configuration: Configuration, charon: CharonFacts | None) -> Iterable[Outcome]:
         from gossipsa.daemon.features.conntrack.checks import check_tracking_events  # noqa: PLC0415

@@ -13,7 +13,7 @@ from gossipsa.daemon.features.task import Daemon, Task
 from gossipsa.identifiers import ClientId, IpAddress
 
 
-class ConnectionsTask(Task):
+class ConntrackTask(Task):
     def __init__(self, daemon: Daemon) -> None:
         super().__init__()
         self._flows = FlowKeeper(

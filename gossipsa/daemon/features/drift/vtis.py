@@ -68,7 +68,7 @@ class Vtis:
         self._lacking = sorted(needed.difference(self._own))
         if isinstance(kernel, XfrmKernel):
             # A program may create the VTI as the address arrives, and a refusal would then cost the session.
-            is_scripted = bool(configuration.notify) or configuration.address_means.by == "command"
+            is_scripted = bool(configuration.notify) or configuration.address_backend.by == "command"
             kernel.marks_with_vti = () if is_scripted else {self._marks[each] for each in needed}
 
     def findings(self) -> Iterator[Finding]:

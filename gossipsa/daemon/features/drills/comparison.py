@@ -88,9 +88,9 @@ def with_differences(result: DrillResult, reference: Sequence[DrillResult]) -> D
     if {ours.protocol for ours, _ in flows} != {"TCP", "UDP"}:
         return _noted(result, f"whether {standby} forwards real clients' TCP and UDP as {owner} does")
     # A difference that got a reply is harmless, as between a site with NAT and one with routes.
-    proven = {(_way(ours), _way(theirs)) for ours, theirs in pairs if theirs.answered}
+    proven = {(_path(ours), _path(theirs)) for ours, theirs in pairs if theirs.answered}
     for ours, theirs in pairs:
-        if ours.link and _way(ours) != _way(theirs) and (_way(ours), _way(theirs)) not in proven:
+        if ours.link and _path(ours) != _path(theirs) and (_path(ours), _path(theirs)) not in proven:
             return _failed(result, ours, theirs)
     if dropped := next((ours for ours, theirs in flows if theirs.link and not ours.link), None):
         return replace(result, owner_fault=f"{owner} drops {_named(dropped)}, which {standby} forwards")
@@ -106,7 +106,7 @@ def _pairs(own: DrillResult, other: DrillResult) -> Iterator[tuple[DrillPacket, 
             yield ours, theirs[ours.protocol, ours.target]
 
 
-def _way(packet: DrillPacket) -> tuple[str, bool]:
+def _path(packet: DrillPacket) -> tuple[str, bool]:
     return packet.link, packet.translated
 
 

@@ -38,7 +38,7 @@ from gossipsa.daemon.features.drills.messages import (
 from gossipsa.daemon.features.drills.packets import TOKENS
 from gossipsa.daemon.features.drills.pools import Child, DrillPool
 from gossipsa.daemon.features.drills.results import DrillCode
-from gossipsa.daemon.features.drills.settings import VerifySettings, target_text
+from gossipsa.daemon.features.drills.settings import DrillSettings, target_text
 from gossipsa.daemon.features.drills.synthetic_client import LARGE_S, Replies, SyntheticClient
 from gossipsa.daemon.features.drills.tunnel import KEY_BYTES
 from gossipsa.daemon.metrics.counts import Counts
@@ -90,7 +90,7 @@ class Drills:
         exchange: Exchange,
         *,
         gateway: GatewaySettings,
-        settings: VerifySettings,
+        settings: DrillSettings,
         standbys: Mapping[GatewayName, Standby],
         only: Collection[GatewayName] | None = None,
         is_obsolete: Callable[[], bool] = lambda: False,

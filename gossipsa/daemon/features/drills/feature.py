@@ -50,15 +50,15 @@ _OPERATIONS = {
 }
 
 
-class VerifyFeature(Feature):
+class DrillsFeature(Feature):
     title = "Failover drills"
     events = _EVENTS
     operations = _OPERATIONS
 
     def task(self, configuration: Configuration) -> OpenTask | None:
-        from gossipsa.daemon.features.drills.task import VerifyTask  # noqa: PLC0415
+        from gossipsa.daemon.features.drills.task import DrillsTask  # noqa: PLC0415
 
-        return VerifyTask
+        return DrillsTask
 
     def check_gateway(self, configuration: Configuration, charon: CharonFacts | None) -> Iterable[Outcome]:
         from gossipsa.daemon.features.drills.pools import drill_pools, internet_gap  # noqa: PLC0415

@@ -21,7 +21,7 @@ from gossipsa.daemon.features.drills.messages import (
     Results,
 )
 from gossipsa.daemon.features.drills.pools import Child, DrillPool
-from gossipsa.daemon.features.drills.settings import VerifySettings
+from gossipsa.daemon.features.drills.settings import DrillSettings
 from gossipsa.identifiers import GatewayName
 from gossipsa.status import DrillResult
 
@@ -31,7 +31,7 @@ _ANSWER_S = 15.0
 async def drill_own_path(
     exchange: Exchange,
     pools: Sequence[DrillPool],
-    settings: VerifySettings,
+    settings: DrillSettings,
     *,
     own: GatewayName,
     player: GatewayName,
@@ -48,7 +48,7 @@ async def drill_own_path(
     ]
 
 
-def play_request(pools: Sequence[DrillPool], settings: VerifySettings) -> Play:
+def play_request(pools: Sequence[DrillPool], settings: DrillSettings) -> Play:
     """Describe the pools with only the children and networks through which a target is tested."""
     played = (
         PlayedPool(name=pool.name, address=pool.reserved[0], children=children)
@@ -63,7 +63,7 @@ def play_request(pools: Sequence[DrillPool], settings: VerifySettings) -> Play:
     )
 
 
-def requested(request: Play, own: VerifySettings) -> tuple[list[DrillPool], VerifySettings]:
+def requested(request: Play, own: DrillSettings) -> tuple[list[DrillPool], DrillSettings]:
     """The reverse of `play_request`, for the gateway that plays the client."""
     pools = [
         DrillPool(
@@ -82,7 +82,7 @@ def requested(request: Play, own: VerifySettings) -> tuple[list[DrillPool], Veri
     )
 
 
-def _children(pool: DrillPool, settings: VerifySettings) -> Iterator[PoolChild]:
+def _children(pool: DrillPool, settings: DrillSettings) -> Iterator[PoolChild]:
     left = {each.address for each in settings.targets if each.address.version == pool.reserved[0].version}
     for child in pool.children:
         networks = []

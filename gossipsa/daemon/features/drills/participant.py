@@ -247,7 +247,7 @@ class Participant:
                 links=await self._links(route, address.version),
                 has_service_addresses=bool(addresses.own or addresses.takes),
                 has_updown=bool(files.connections[request.connection].children[request.child].updown),
-                accepts_relay=addresses.has_any and self._configuration().address_means.by == "command",
+                accepts_relay=addresses.has_any and self._configuration().address_backend.by == "command",
                 sees_flows=not any(
                     fnmatchcase(IGNORED_AS, each) for each in self._configuration().drift_ignore
                 ),
@@ -262,7 +262,7 @@ class Participant:
                 return _BUSY
             await _find_obstacles(session, request, route)
         companions = {
-            each for some in self._configuration().address_means.companions.values() for each in some
+            each for some in self._configuration().address_backend.companions.values() for each in some
         }
         for key, seen in session.sightings.items():
             if seen.stage is Stage.REQUEST_OUT and (
@@ -303,7 +303,7 @@ class Participant:
 
     async def _links(self, route: RequestSocket, version: int) -> tuple[Link, ...]:
         """The linked addresses that this gateway would get with their service addresses."""
-        method, host, links = self._configuration().address_means, await HostDevices.read(route), []
+        method, host, links = self._configuration().address_backend, await HostDevices.read(route), []
         for member in (each for first in method.groups for each in method.next_hops(first)):
             if member.address.version == version and not host.placed(member):
                 device = await host.device_of(member)
@@ -317,7 +317,7 @@ class Participant:
             return {}
         held: dict[str, HeldLink] = {}
         configuration, addresses = self._configuration(), (await HostDevices.read(route)).addresses
-        groups = configuration.address_means.groups.values()
+        groups = configuration.address_backend.groups.values()
         floating = {each.address for group in groups for each in group.members}
         fixed = [
             each

@@ -124,11 +124,11 @@ def bindings(configuration: CharonConfiguration, connection: str, child: str) ->
         inherited = values.get(("connections", connection, key), "")
         return values.get(("connections", connection, "children", child, key), inherited)
 
-    def binding(way: str) -> Binding:
-        value, _, mask = setting(f"mark_{way}").partition("/")
+    def binding(direction: str) -> Binding:
+        value, _, mask = setting(f"mark_{direction}").partition("/")
         bits = _number(mask) if mask else _ALL_BITS
         mark = _number(value) & bits
-        return Binding(Mark(mark, bits) if mark else None, _number(setting(f"if_id_{way}")))
+        return Binding(Mark(mark, bits) if mark else None, _number(setting(f"if_id_{direction}")))
 
     return binding("in"), binding("out")
 

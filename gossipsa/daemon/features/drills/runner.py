@@ -29,7 +29,7 @@ from gossipsa.daemon.features.drills.relay import open_relay
 from gossipsa.daemon.features.drills.replies import ReplyWatch, count_icmp_errors
 from gossipsa.daemon.features.drills.results import DrillCode, shows_outage
 from gossipsa.daemon.features.drills.schedule import GAP_S, LOST_MAX_S, Schedule
-from gossipsa.daemon.features.drills.settings import VerifySettings, parse_targets
+from gossipsa.daemon.features.drills.settings import DrillSettings, parse_targets
 from gossipsa.daemon.request_boundary import RequestBoundary
 from gossipsa.errors import GossipsaError
 from gossipsa.findings import named
@@ -48,7 +48,7 @@ _NO_STANDBY = Refusal(
 )
 
 
-class Verifier:
+class DrillRunner:
     """This gateway's drills, and its part in those of other gateways.
 
     Args:
@@ -237,7 +237,7 @@ class Verifier:
         self,
         results: Sequence[DrillResult],
         pools: Sequence[DrillPool],
-        settings: VerifySettings,
+        settings: DrillSettings,
         *,
         is_obsolete: Callable[[], bool],
     ) -> list[DrillResult]:
@@ -255,7 +255,7 @@ class Verifier:
     async def _test_standbys(
         self,
         pools: Sequence[DrillPool],
-        settings: VerifySettings,
+        settings: DrillSettings,
         names: Collection[GatewayName],
         *,
         is_obsolete: Callable[[], bool],
@@ -273,7 +273,7 @@ class Verifier:
 
     def _drills(
         self,
-        settings: VerifySettings,
+        settings: DrillSettings,
         standbys: dict[GatewayName, Standby],
         *,
         only: Collection[GatewayName],

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from gossipsa.daemon.features.drills.settings import VerifySettings
+from gossipsa.daemon.features.drills.settings import DrillSettings
 from gossipsa.identifiers import GatewayName
 from gossipsa.status import DrillResult
 
@@ -43,10 +43,10 @@ class Schedule:
 
     def __init__(self) -> None:
         self._entries: dict[GatewayName, _Entry] = {}
-        self._settings = VerifySettings()
+        self._settings = DrillSettings()
         self._hurried = _UNHURRIED
 
-    def follow(self, boots: Mapping[GatewayName, bytes], settings: VerifySettings, now_s: float) -> None:
+    def follow(self, boots: Mapping[GatewayName, bytes], settings: DrillSettings, now_s: float) -> None:
         """Note the gateways' instances and the settings. A change of either calls for new drills."""
         is_changed, self._settings = settings != self._settings, settings
         if not settings.targets:

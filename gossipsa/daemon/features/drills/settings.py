@@ -19,7 +19,7 @@ _DAY_S = 86_400.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class VerifySettings:
+class DrillSettings:
     """What the failover drills of this gateway test, and how often.
 
     Raises:
@@ -58,14 +58,14 @@ class VerifySettings:
         check_range("packet_bytes", self.packet_bytes, 576, 1_500)
 
 
-def take_verify(table: ConfigTable) -> VerifySettings:
+def take_drill_settings(table: ConfigTable) -> DrillSettings:
     """Read the table `[verify]`. Raises ConfigurationError."""
     try:
         targets = parse_targets(table.take_texts("targets"))
     except ValueError as error:
         raise table.error("targets", str(error)) from None
     addresses = tuple(dict.fromkeys(table.take_addresses("addresses", ())))
-    return table.take_settings(VerifySettings(), targets=targets, addresses=addresses)
+    return table.take_settings(DrillSettings(), targets=targets, addresses=addresses)
 
 
 def parse_targets(texts: Sequence[str]) -> tuple[Endpoint, ...]:

@@ -1,4 +1,4 @@
-"""Runs the `Verifier`, and serves the admin request `verify`."""
+"""Runs the `DrillRunner`, and serves the admin request `verify`."""
 
 from __future__ import annotations
 
@@ -6,15 +6,15 @@ import trio
 from msgspec.structs import replace
 
 from gossipsa.daemon.features.drills.exchange import MESSAGES
-from gossipsa.daemon.features.drills.runner import Verifier
+from gossipsa.daemon.features.drills.runner import DrillRunner
 from gossipsa.daemon.features.task import Daemon, Task
 from gossipsa.status import GatewayStatus
 
 
-class VerifyTask(Task):
+class DrillsTask(Task):
     def __init__(self, daemon: Daemon) -> None:
         super().__init__()
-        verifier = self._verifier = Verifier(
+        runner = self._runner = DrillRunner(
             daemon.inspection,
             daemon.kernel,
             daemon.configuration,
@@ -24,15 +24,15 @@ class VerifyTask(Task):
             accused=daemon.accused,
             examine=daemon.examine,
         )
-        self.topics[MESSAGES] = verifier.hear
-        self.requests["verify"] = lambda request: verifier.verify(request.targets, request.about)
-        self.hears_traffic = lambda changes: verifier.replies.note(changes, trio.current_time())
-        self.events["address-held"] = lambda _: verifier.note_move(is_address=True)
+        self.topics[MESSAGES] = runner.hear
+        self.requests["verify"] = lambda request: runner.verify(request.targets, request.about)
+        self.hears_traffic = lambda changes: runner.replies.note(changes, trio.current_time())
+        self.events["address-held"] = lambda _: runner.note_move(is_address=True)
         for event in ("client-moved", "client-handed-over"):
-            self.events[event] = lambda _: verifier.note_move(is_address=False)
+            self.events[event] = lambda _: runner.note_move(is_address=False)
 
     async def start(self, nursery: trio.Nursery) -> None:
-        nursery.start_soon(self._verifier.run)
+        nursery.start_soon(self._runner.run)
 
     def add_status(self, status: GatewayStatus) -> GatewayStatus:
-        return replace(status, drills=self._verifier.results(), unanswered=self._verifier.unanswered())
+        return replace(status, drills=self._runner.results(), unanswered=self._runner.unanswered())

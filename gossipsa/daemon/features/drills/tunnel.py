@@ -292,7 +292,11 @@ def _policies(tunnel: Tunnel) -> list[tuple[Direction, Selector, Binding]]:
     inbound = drop_selectors(tunnel.networks, client, user=_DRILL_USER)
     return [
         *((Direction.OUT, each, tunnel.outbound) for each in outbound),
-        *((way, each, tunnel.inbound) for each in inbound for way in (Direction.IN, Direction.FORWARD)),
+        *(
+            (direction, each, tunnel.inbound)
+            for each in inbound
+            for direction in (Direction.IN, Direction.FORWARD)
+        ),
     ]
 
 

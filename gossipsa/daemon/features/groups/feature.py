@@ -52,7 +52,7 @@ class GroupsFeature(Feature):
             return ()
         local = {name: each.listed.local_addresses for name, each in charon.connections.items()}
         return check_return_paths(
-            configuration.gateway.addresses, configuration.address_means, charon.all_pools, local
+            configuration.gateway.addresses, configuration.address_backend, charon.all_pools, local
         )
 
     def add_to_digest(self, digest: GatewayDigest, configuration: Configuration) -> GatewayDigest:
@@ -80,5 +80,5 @@ class GroupsFeature(Feature):
 
 
 def _uses_lan(configuration: Configuration) -> bool:
-    is_lan = configuration.xfrm is not None and configuration.address_means.by == "lan"
+    is_lan = configuration.xfrm is not None and configuration.address_backend.by == "lan"
     return is_lan and configuration.gateway.addresses.has_any

@@ -74,14 +74,14 @@ async def read_routes(clients: Sequence[IpAddress] = ()) -> dict[str, RouteDiges
     )
     return {
         str(network): RouteDigest(
-            next_hop=str(way.gateway) if way and way.gateway else "",
-            works=way is not None and (way.gateway, way.interface) not in silent,
-            is_outer=way is not None and way.interface == outer.get(network.version),
-            is_connected=way is not None and way.protocol == PROTOCOL_KERNEL,
-            device=device_name(way.interface) if way and way.interface and not way.gateway else "",
+            next_hop=str(route.gateway) if route and route.gateway else "",
+            works=route is not None and (route.gateway, route.interface) not in silent,
+            is_outer=route is not None and route.interface == outer.get(network.version),
+            is_connected=route is not None and route.protocol == PROTOCOL_KERNEL,
+            device=device_name(route.interface) if route and route.interface and not route.gateway else "",
             is_default=not network.prefixlen,
         )
-        for network, way in used.items()
+        for network, route in used.items()
     }
 
 

@@ -65,7 +65,7 @@ class GroupsTask(Task):
             return {}
         host = await HostDevices.read(kernel)
         firsts = filter(configuration.gateway.addresses.is_elected, held)
-        members = [each for first in firsts for each in configuration.address_means.group_of(first).members]
+        members = [each for first in firsts for each in configuration.address_backend.group_of(first).members]
         return {each.address: device for each in members if (device := await host.device_of(each))}
 
     async def _run(self) -> None:
@@ -83,7 +83,7 @@ class GroupsTask(Task):
         held = filter(service.is_elected, self._daemon.inspection.address_holders())
         obstacles = {}
         for first in {*service.named, *held}:
-            if obstacle := await host.obstacle(configuration.address_means.group_of(first)):
+            if obstacle := await host.obstacle(configuration.address_backend.group_of(first)):
                 obstacles[first] = obstacle
         return GroupsChecked(obstacles=obstacles)
 

@@ -89,7 +89,7 @@ class Recorder:
             "client-moved": self._client_arrived,
             "address-held": self._address_arrived,
             "address-left": self._address_left,
-            "client-handed-over": self._client_handed_over,
+            "client-handed-over": self._client_switched_over,
             "client-released": self._client_released,
             "stop-incomplete": self._stop_incomplete,
         }
@@ -231,7 +231,7 @@ class Recorder:
             self._close(self._own)
         _add_address(account, address)
 
-    def _client_handed_over(self, report: Report) -> None:
+    def _client_switched_over(self, report: Report) -> None:
         self._departure(report.gateway or "").expected += 1
 
     def _client_released(self, report: Report) -> None:
@@ -261,7 +261,7 @@ class Recorder:
         return account
 
     def _cause(self) -> tuple[str, bool]:
-        """Why this gateway hands something over, and whether that is planned."""
+        """Why this gateway gives up a client or an address, and whether that is planned."""
         reasons, now_s = self._inspection.drain_reasons, self._now_s()
         recent = {event for event, (at_s, _) in self._hints.items() if now_s - at_s < _QUIET_S}
         _, check = self._hints.get("track-failed", (0, ""))

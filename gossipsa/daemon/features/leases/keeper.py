@@ -185,7 +185,7 @@ class Keeper:
             self._propose(0, 0)
             return await self._look()
         held = ledger.held
-        while step := plan.protect() or plan.surrender() or self._fence(plan):
+        while step := plan.protect() or plan.surrender() or self._end_wait(plan):
             # A client in between could get one of the addresses that this step is meant for.
             await self._delay_new_clients()
             if not await self._take(step):
@@ -204,7 +204,7 @@ class Keeper:
         self._needy_s = min(self._needy_s, trio.current_time()) if is_needy else math.inf
         return plan
 
-    def _fence(self, plan: Plan) -> Take | None:
+    def _end_wait(self, plan: Plan) -> Take | None:
         """The step that ends a long wait at the limit. The gate also delays clients that need no address."""
         now_s, ledger = trio.current_time(), self.ledger
         self._at_limit_s = min(self._at_limit_s, now_s) if plan.is_holder and plan.is_at_limit else math.inf

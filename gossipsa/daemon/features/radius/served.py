@@ -154,7 +154,10 @@ class ServedSession:
 
     def save(self, client: ClientId, ledger: TrafficLedger, now: Now) -> SavedSession:
         """The state from which the next instance can count the traffic that it has missed."""
-        sas = (SavedSa(id=sa, is_inbound=way, mark=ledger.taken_until(sa)) for sa, way in self.sas.items())
+        sas = (
+            SavedSa(id=sa, is_inbound=is_inbound, mark=ledger.taken_until(sa))
+            for sa, is_inbound in self.sas.items()
+        )
         return SavedSession(
             client=client,
             spis=self.state.ike_sa.spis,

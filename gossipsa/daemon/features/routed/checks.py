@@ -15,7 +15,7 @@ _SEE = "(docs/deployments/two-data-centres.md)"
 
 def is_routed(configuration: Configuration) -> bool:
     """True if this gateway can hold a service address that its routing daemon announces."""
-    has_method = configuration.xfrm is not None and configuration.address_means.by == "route"
+    has_method = configuration.xfrm is not None and configuration.address_backend.by == "route"
     return has_method and configuration.gateway.addresses.has_any
 
 
@@ -31,7 +31,7 @@ def check_routing(configuration: Configuration) -> Iterator[Finding]:
             "and its clients after the loss of its BGP session",
             f"import a prefix from each BGP neighbour, and add its address to `[track] routes` {_SEE}",
         )
-    if not (configuration.address_means.announce_pools or configuration.xfrm.announce_own_clients):
+    if not (configuration.address_backend.announce_pools or configuration.xfrm.announce_own_clients):
         yield warning(
             Check.ADDRESSES,
             "no route follows the service address for clients that connect after a move, so their replies "

@@ -110,7 +110,7 @@ class RoutedTask(Task):
     async def _route(self, host: HostAddresses) -> None:
         await self._follow_tracked_routes()
         configuration = self._daemon.configuration()
-        method, xfrm = configuration.address_means, configuration.xfrm
+        method, xfrm = configuration.address_backend, configuration.xfrm
         assert xfrm is not None
         try:
             device = socket.if_nametoindex(method.interface or DEVICE)

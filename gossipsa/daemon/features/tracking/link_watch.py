@@ -111,7 +111,7 @@ class LinkWatch:
 
     async def _needed_links(self, host: HostLinks, configuration: Configuration) -> tuple[set[str], set[str]]:
         """The links over which clients arrive, and the other links of the address groups."""
-        service, method = configuration.gateway.addresses, configuration.address_means
+        service, method = configuration.gateway.addresses, configuration.address_backend
         ike = configuration.gateway.local_ike_addresses
         own = {name for each in ike for name in self._links(each, host.having((each,)))}
         outer: set[str] = set()

@@ -15,7 +15,7 @@ from gossipsa.backends.strongswan.ha.ha_attributes import (
     Encoding,
     MessageType,
     WireFormat,
-    wire_formats_of_release,
+    wire_formats_of_version,
 )
 from gossipsa.backends.strongswan.ha.ha_codec import (
     ByteOrder,
@@ -213,7 +213,7 @@ def test_attributes_are_numbered_as_each_release_numbers_them(
     attribute: Attribute, numbers: tuple[int, int, int]
 ) -> None:
     found = tuple(
-        {wire_format.numbers[attribute] for wire_format in wire_formats_of_release(release)}
+        {wire_format.numbers[attribute] for wire_format in wire_formats_of_version(release)}
         for release in ("6.0.0", "6.0.1", "6.0.2")
     )
     assert found == tuple({number} for number in numbers)
@@ -304,4 +304,4 @@ def test_secrets_do_not_show_in_a_message() -> None:
     ],
 )
 def test_the_wire_versions_follow_from_the_release(release: str, versions: list[int]) -> None:
-    assert [wire_format.version for wire_format in wire_formats_of_release(release)] == versions
+    assert [wire_format.version for wire_format in wire_formats_of_version(release)] == versions

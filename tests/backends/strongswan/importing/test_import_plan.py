@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from gossipsa.backends.strongswan.exporting.client_table import ClientTable, client_id_of
-from gossipsa.backends.strongswan.ha.ha_attributes import Attribute, MessageType, wire_formats_of_release
+from gossipsa.backends.strongswan.ha.ha_attributes import Attribute, MessageType, wire_formats_of_version
 from gossipsa.backends.strongswan.ha.ha_codec import HaMessage, IkeId
 from gossipsa.backends.strongswan.importing.import_plan import (
     delete_messages,
@@ -109,7 +109,7 @@ def test_private_conditions_travel_in_a_word_of_their_own(
     rekeyed: ClientState, release: str, conditions: tuple[int, ...]
 ) -> None:
     sa = msgspec.structs.replace(rekeyed.ike_sa, conditions=0x4005 | 3 << 32)
-    for wire_format in wire_formats_of_release(release):
+    for wire_format in wire_formats_of_version(release):
         ((_, update, *_),) = import_stages(ClientState(ike_sas=(sa,)), wire_format)
         assert update.values(Attribute.CONDITIONS, int) == conditions
 

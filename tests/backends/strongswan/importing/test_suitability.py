@@ -12,7 +12,7 @@ import pytest
 from gossipsa.backends.strongswan.errors import CharonRefusedError
 from gossipsa.backends.strongswan.exporting.client_table import ClientTable, client_id_of
 from gossipsa.backends.strongswan.importing.import_datagrams import import_datagrams, is_surely_short
-from gossipsa.backends.strongswan.importing.suitability import CharonMeans, check_client
+from gossipsa.backends.strongswan.importing.suitability import CharonCapabilities, check_client
 from gossipsa.backends.strongswan.vici.sa_listing import AddressRange, ListedChild, ListedConnection
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.identifiers import Endpoint, Secret
@@ -46,9 +46,9 @@ def state() -> ClientState:
     return ClientState(ike_sas=(sa,), children=(child,))
 
 
-def means(child: ListedChild | None = None, *, ike_version: str = "IKEv2") -> CharonMeans:
+def capabilities(child: ListedChild | None = None, *, ike_version: str = "IKEv2") -> CharonCapabilities:
     child = child or ListedChild(mode="TUNNEL", local=(NETWORK,), remote=(None,))
-    return CharonMeans(
+    return CharonCapabilities(
         connections={"rw": ListedConnection(ike_version=ike_version, children={"net": child})},
         algorithms=frozenset({"AES_CBC", "HMAC_SHA2_256_128", "PRF_HMAC_SHA2_256"}),
         formats=(RELEASED,),
@@ -74,11 +74,11 @@ def child(**changes: object) -> Callable[[ClientState], ClientState]:
 
 def test_a_peer_moves_although_one_of_its_networks_is_missing(state: ClientState) -> None:
     other = child(local_selectors=(selector("10.7.0.0", "10.7.0.255"),), inbound_spi=0x22)(state)
-    check_client(msgspec.structs.replace(state, children=state.children + other.children), means())
+    check_client(msgspec.structs.replace(state, children=state.children + other.children), capabilities())
 
 
 def test_a_client_that_fits_is_no_trouble(state: ClientState) -> None:
-    check_client(state, means())
+    check_client(state, capabilities())
 
 
 @pytest.mark.parametrize(
@@ -102,13 +102,13 @@ def test_each_obstacle_has_a_reason(
     state: ClientState, change: Callable[[ClientState], ClientState], reason: str
 ) -> None:
     with pytest.raises(CharonRefusedError) as raised:
-        check_client(change(state), means())
+        check_client(change(state), capabilities())
     assert str(raised.value).startswith(reason)
     assert len(str(raised.value)) < 255
 
 
 def test_transport_mode_goes_only_where_its_address_goes(state: ClientState) -> None:
-    transport = means(ListedChild(mode="TRANSPORT", local=(None,), remote=(None,)))
+    transport = capabilities(ListedChild(mode="TRANSPORT", local=(None,), remote=(None,)))
     own, other = (str(address) for address in (OWN_ADDRESS, OWN_ADDRESS + 1))
     check_client(child(mode=IpsecMode.TRANSPORT, local_selectors=(selector(own, own),))(state), transport)
     elsewhere = child(mode=IpsecMode.TRANSPORT, local_selectors=(selector(other, other),))(state)
@@ -118,19 +118,19 @@ def test_transport_mode_goes_only_where_its_address_goes(state: ClientState) -> 
 
 
 def test_a_rekeyed_ike_sa_with_a_ppk_is_carried(state: ClientState) -> None:
-    check_client(ike(conditions=CONDITION_PPK, old_sk_d=Secret(bytes(32)))(state), means())
+    check_client(ike(conditions=CONDITION_PPK, old_sk_d=Secret(bytes(32)))(state), capabilities())
 
 
 def test_a_connection_for_ikev1_serves_no_client(state: ClientState) -> None:
     with pytest.raises(CharonRefusedError, match="IKEv1"):
-        check_client(state, means(ike_version="IKEv1"))
+        check_client(state, capabilities(ike_version="IKEv1"))
 
 
 @pytest.mark.parametrize(("address", "is_taken"), [(str(OWN_ADDRESS), True), ("192.0.2.1", False)])
 def test_selectors_that_follow_the_gateway_name_its_own_address(
     state: ClientState, address: str, *, is_taken: bool
 ) -> None:
-    follows = means(ListedChild(mode="TUNNEL", local=(None,), remote=(None,)))
+    follows = capabilities(ListedChild(mode="TUNNEL", local=(None,), remote=(None,)))
     changed = child(local_selectors=(selector(address, address),))(state)
     if is_taken:
         check_client(changed, follows)
@@ -151,7 +151,7 @@ def test_the_estimate_never_falls_short(state: ClientState, selectors: int) -> N
 def test_the_reason_of_a_long_message_is_counted_as_such(state: ClientState) -> None:
     wide = child(local_selectors=(selector("192.168.7.0", "192.168.7.255"),) * 130)(state)
     with pytest.raises(CharonRefusedError) as raised:
-        check_client(wide, means())
+        check_client(wide, capabilities())
     assert IneligibleReason.of(str(raised.value)) is IneligibleReason.TOO_LONG
 
 
@@ -165,9 +165,9 @@ def test_the_reason_of_a_long_message_is_counted_as_such(state: ClientState) -> 
 def test_plugins_that_rule_out_every_takeover(
     state: ClientState, plugins: set[str], word: IneligibleReason
 ) -> None:
-    check_client(state, dataclasses.replace(means(), plugins=frozenset({"vici", "ha"})))
+    check_client(state, dataclasses.replace(capabilities(), plugins=frozenset({"vici", "ha"})))
     with pytest.raises(CharonRefusedError, match=f"^{word}: "):
-        check_client(state, dataclasses.replace(means(), plugins=frozenset(plugins)))
+        check_client(state, dataclasses.replace(capabilities(), plugins=frozenset(plugins)))
 
 
 @pytest.mark.parametrize(
@@ -177,4 +177,4 @@ def test_plugins_that_rule_out_every_takeover(
 )
 def test_unsupported_ike_algorithms_are_named(state: ClientState, algorithm: dict[str, int]) -> None:
     with pytest.raises(CharonRefusedError, match=r"algorithms of the IKE_SA: .*; use AES or ChaCha20"):
-        check_client(ike(**algorithm)(state), means())
+        check_client(ike(**algorithm)(state), capabilities())

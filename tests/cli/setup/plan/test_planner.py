@@ -95,13 +95,13 @@ def test_options_of_a_repeated_run_are_applied_and_edits_are_kept(gateway: Gatew
     gateway.init(options)
     result = gateway.configuration
     assert str(result.gateway.mesh_endpoint) == "198.51.100.1:7946"
-    assert (result.address_means.by, result.address_means.command) == ("command", ("/bin/echo", "a"))
+    assert (result.address_backend.by, result.address_backend.command) == ("command", ("/bin/echo", "a"))
     assert gateway.settings["charon.plugins.kernel-netlink.roam_events"] == "no"
     assert '[log] # mine\nlevel = "debug"' in gateway.config.read_text()
     assert stat.S_IMODE(gateway.config.stat().st_mode) == 0o640
     assert "64 # mine" in gateway.charon_file.read_text()
     gateway.init("--address-method route --standby-for 192.0.2.96/28")
-    assert gateway.configuration.address_means.command == ()
+    assert gateway.configuration.address_backend.command == ()
     assert list(map(str, gateway.configuration.gateway.addresses.takes)) == [
         "192.0.2.100/32",
         "192.0.2.96/28",
@@ -197,7 +197,7 @@ def test_address_of_keepalived_becomes_a_service_address(gateway: Gateway, *, is
     said = gateway.init(proposed(said, "on the MASTER" if is_master else "on each BACKUP"))
     result = gateway.configuration
     assert list(map(str, result.gateway.addresses.own)) == ["192.0.2.100"] * is_master
-    assert [(str(key), str(*each)) for key, each in result.address_means.linked.items()] == [
+    assert [(str(key), str(*each)) for key, each in result.address_backend.linked.items()] == [
         ("192.0.2.100", "10.0.0.100")
     ]
     assert said.index("BACKUP: systemctl disable") < said.index("MASTER:  systemctl disable")

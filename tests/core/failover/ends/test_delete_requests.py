@@ -6,7 +6,7 @@ import pytest
 
 from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.model.effects import SendIke
-from gossipsa.core.model.ends import EndKind, EndSessions, HandOverEnd, SessionEnd
+from gossipsa.core.model.ends import DelegateDelete, EndKind, EndSessions, SessionEnd
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.core.model.sent_request import SentRequest
@@ -45,7 +45,7 @@ def ended(kind=EndKind.TERMINATED, **fields):
 
 
 def sent(gateway, after_s=1):
-    gateway.farewells.tick(now_ns=NOW + after_s * S)
+    gateway.delete_requests.tick(now_ns=NOW + after_s * S)
     return gateway.done(SendIke)
 
 
@@ -84,10 +84,10 @@ def test_owner_that_has_terminated_a_session_uses_no_later_message_id():
 
 def test_delete_is_repeated_as_long_as_charon_would():
     gateway = ended()
-    gateway.farewells.begin(record_of(), may_be_ahead=False, now_ns=NOW + 100 * S)
-    assert gateway.farewells.next_deadline_ns() == NOW + 300 * MS
+    gateway.delete_requests.begin(record_of(), may_be_ahead=False, now_ns=NOW + 100 * S)
+    assert gateway.delete_requests.next_deadline_ns() == NOW + 300 * MS
     assert [at for at in (0, 1, 2, 5, 161, 165, 169) if sent(gateway, at)] == [1, 5, 161, 165]
-    assert gateway.farewells.next_deadline_ns() is None
+    assert gateway.delete_requests.next_deadline_ns() is None
 
 
 @pytest.mark.parametrize(
@@ -110,10 +110,10 @@ def test_gateway_that_was_sending_hands_over_once_when_the_address_leaves(has_se
     if has_sent:
         sent(gateway)
     gateway.lose_address()
-    gateway.farewells.tick(now_ns=NOW + 5 * S)
-    assert list(gateway.sent(HandOverEnd)) == [SPARE] * has_sent
-    gateway.farewells.tick(now_ns=NOW + 9 * S)
-    assert not gateway.sent(HandOverEnd)
+    gateway.delete_requests.tick(now_ns=NOW + 5 * S)
+    assert list(gateway.sent(DelegateDelete)) == [SPARE] * has_sent
+    gateway.delete_requests.tick(now_ns=NOW + 9 * S)
+    assert not gateway.sent(DelegateDelete)
 
 
 @pytest.mark.parametrize(
@@ -124,8 +124,8 @@ def test_new_holder_continues_unless_it_knows_better(kind, lives_on, is_told):
     gateway, record = OneGateway(), record_of()
     if lives_on:
         gateway.keep(record_of(epoch=Epoch(record.epoch.counter + 1, record.epoch.boot)))
-    message = HandOverEnd(SessionEnd(CLIENT, kind, Ownership.of(record)), record)
-    gateway.ended_sessions.hear_hand_over(message, now_ns=NOW)
+    message = DelegateDelete(SessionEnd(CLIENT, kind, Ownership.of(record)), record)
+    gateway.ended_sessions.hear_delegated_delete(message, now_ns=NOW)
     assert bool(sent(gateway)) == is_told
     assert (CLIENT in gateway.store) == lives_on
 
@@ -152,9 +152,9 @@ def test_only_the_client_can_move_or_end_its_farewell(is_from_client, is_respons
         message_id=10,
     )
     data = seal_message(message, ike_keys_of(IKE_SA), iv=bytes(8))
-    gateway.farewells.ike_received(peek_header(data), data, ELSEWHERE)
+    gateway.delete_requests.ike_received(peek_header(data), data, ELSEWHERE)
     assert sent(gateway)[0].destination == (ELSEWHERE if is_from_client else IKE_SA.remote)
-    gateway.farewells.ike_received(peek_header(data), data, ELSEWHERE)
+    gateway.delete_requests.ike_received(peek_header(data), data, ELSEWHERE)
     assert bool(sent(gateway, 5)) != (is_from_client and is_response)
 
 
@@ -162,9 +162,9 @@ def test_farewells_are_paced_and_limited(monkeypatch):
     monkeypatch.setattr("gossipsa.core.failover.ends.delete_requests.ENDS_MAX", 2)
     gateway = ended()
     for seed in (2, 3):
-        gateway.farewells.begin(record_of(state=state_of(seed)), may_be_ahead=False, now_ns=NOW)
+        gateway.delete_requests.begin(record_of(state=state_of(seed)), may_be_ahead=False, now_ns=NOW)
     assert sent(gateway)
-    assert gateway.farewells.next_deadline_ns() > NOW + S
+    assert gateway.delete_requests.next_deadline_ns() > NOW + S
     assert [at for at in (1, 2, 3) if sent(gateway, at)] == [2]
 
 
@@ -174,6 +174,6 @@ def test_replica_without_an_address_of_the_clients_family_sends_nothing():
         record_of(state=state_of(remote=Endpoint(ip_address("2001:db8::9"), 4500))),
     )
     gateway.keep(record)
-    gateway.cases.begin_takeover(CLIENT, TakeoverAttempt.of(record), now_ns=NOW)
+    gateway.contexts.begin_takeover(CLIENT, TakeoverAttempt.of(record), now_ns=NOW)
     end(gateway)
     assert not sent(gateway)

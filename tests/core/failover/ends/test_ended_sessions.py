@@ -48,8 +48,8 @@ def hear(gateway, end):
 
 def delete(gateway, how, *, is_stopping=False):
     gateway.ended_sessions.deleted(CLIENT, how, is_stopping=is_stopping, now_ns=NOW)
-    if context := gateway.cases.ours(CLIENT):
-        gateway.cases.disown(context)
+    if context := gateway.contexts.ours(CLIENT):
+        gateway.contexts.disown(context)
     gateway.ended_sessions.finish(now_ns=NOW)
     return gateway.ended.get(CLIENT)
 
@@ -63,11 +63,11 @@ def arrange(gateway, situation):
     if "cut off" in situation:
         gateway.pull_cable()
     if "contested" in situation:
-        context.whereabouts.contest_with(Rival(OWNER.gateway, record_of().epoch), NOW)
+        context.evidence.contest_with(Rival(OWNER.gateway, record_of().epoch), NOW)
     if "moving" in situation:
         context.state = State.MOVING
     if "adopted" in situation:
-        context.installed.found_ns = NOW
+        context.installed.adopted_ns = NOW
     if "first epoch" in situation:
         context.owned.record = replace(context.record, epoch=Epoch(1, ME.boot))
     gateway.address.is_proven = "proven" in situation
@@ -101,7 +101,7 @@ def test_end_is_stored_and_announced_as_far_as_it_is_certain(gateway, how, situa
     assert gateway.sent(EndSessions) == dict.fromkeys(
         () if kind is DOUBTFUL else (SPARE, OWNER), EndSessions(ends=(end,))
     )
-    assert (gateway.farewells.next_deadline_ns() is not None) == (kind >= TERMINATED)
+    assert (gateway.delete_requests.next_deadline_ns() is not None) == (kind >= TERMINATED)
     gateway.ended_sessions.finish(now_ns=NOW)
     assert not gateway.outbox.effects
 
@@ -202,7 +202,7 @@ def test_copy_of_an_ended_session_is_dropped(gateway, kind, record, is_dropped, 
         hear(gateway, end_of(kind))
     assert (CLIENT not in gateway.store) == is_dropped
     assert gateway.ended.get(CLIENT) == end_of(kind)
-    assert (gateway.farewells.next_deadline_ns() is not None) == (is_dropped and kind >= TERMINATED)
+    assert (gateway.delete_requests.next_deadline_ns() is not None) == (is_dropped and kind >= TERMINATED)
 
 
 @pytest.mark.parametrize(
@@ -289,7 +289,7 @@ def test_end_that_is_taken_back_in_the_same_run_removes_nothing(gateway):
 @pytest.mark.parametrize("has_copy", [False, True])
 @pytest.mark.parametrize("kind", EndKind)
 def test_drain_does_not_wait_for_the_new_owner_of_an_ended_session(gateway, kind, has_copy):
-    record = gateway.cases.disown(gateway.own(MOVED), is_released=True)
+    record = gateway.contexts.disown(gateway.own(MOVED), is_released=True)
     if has_copy:
         gateway.keep(record)
     hear(gateway, end_of(kind, record))
@@ -308,9 +308,9 @@ def test_drain_does_not_wait_for_the_new_owner_of_an_ended_session(gateway, kind
     ids=["just-arrived", "arrived-later", "arrived-just-before", "stale", "from-a-third-gateway"],
 )
 def test_dated_end_counts_unless_the_client_had_long_left(gateway, taken, served_s, age_s, kind):
-    whereabouts = gateway.own(MOVED).whereabouts
-    whereabouts.taken_over(taken, NOW - served_s * S)
-    whereabouts.hear(NOW)
+    evidence = gateway.own(MOVED).evidence
+    evidence.taken_over(taken, NOW - served_s * S)
+    evidence.hear(NOW)
     dated = DatedEnd(Ownership.of(record_of()), age_s * 1_000)
     gateway.ended_sessions.hear(EndSessions(ends=(), dated=(dated,)), now_ns=NOW)
     end = gateway.ended.get(CLIENT)
@@ -328,7 +328,7 @@ def test_dated_end_is_forgotten_when_the_session_returns(gateway, is_back):
 
 
 def end_early(gateway, how):
-    gateway.own(MOVED).installed.found_ns = NOW
+    gateway.own(MOVED).installed.adopted_ns = NOW
     delete(gateway, how)
 
 
@@ -353,8 +353,8 @@ def test_early_timeout_of_a_gateway_that_is_cut_off_ends_no_record(gateway):
 @pytest.mark.parametrize(("is_heard", "kind"), [(False, CLOSED), (True, None)])
 def test_dated_close_ends_only_a_client_that_was_not_heard(gateway, is_heard, kind):
     context = gateway.own(MOVED)
-    context.whereabouts.taken = record_of()
-    context.whereabouts.heard_ns = NOW if is_heard else None
+    context.evidence.taken = record_of()
+    context.evidence.heard_ns = NOW if is_heard else None
     dated = DatedEnd(Ownership.of(record_of()), 0, is_closed=True)
     gateway.ended_sessions.hear(EndSessions(ends=(), dated=(dated,)), now_ns=NOW)
     end = gateway.ended.get(CLIENT)

@@ -9,7 +9,7 @@ from gossipsa.core.failover.state.redirect import SendRedirect
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import ArmClients, CheckClients, ForwardArmed, PatchWindows
 from gossipsa.core.model.inputs import MoveClient
-from gossipsa.core.model.record import BROUGHT
+from gossipsa.core.model.record import TICKET_SEQUENCE
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.core.replication.store import key_ids
 from gossipsa.identifiers import Epoch
@@ -163,7 +163,7 @@ def test_armed_range_lies_above_a_raised_ceiling():
 
 
 @pytest.mark.parametrize(
-    "changes", [{}, {"sequence": BROUGHT}, {"owner": "b"}], ids=["copy", "ticket", "own"]
+    "changes", [{}, {"sequence": TICKET_SEQUENCE}, {"owner": "b"}], ids=["copy", "ticket", "own"]
 )
 def test_only_a_replicated_copy_of_another_gateways_client_is_armed(changes):
     mesh, client, _ = armed_client()

@@ -34,22 +34,22 @@ CEILING = SHARED_FIRST + 3 * ROUND_PACKETS
 
 
 class Claiming(ArmedMesh):
-    """The owner has died, and `taker` has just claimed a group. The test answers for the other replica."""
+    """The owner has died, and `standby` has just claimed a group. The test answers for the other replica."""
 
     def __init__(self, method, clients=1):
         super().__init__(method, clients)
         self.kill(OWNER)
-        self.taker = next(s.name for s in self.run(for_ns=9 * SECOND) if parts_of(self, s.name).groups)
-        self.parts, self.client = parts_of(self, self.taker), next(iter(self.states))
+        self.standby = next(s.name for s in self.run(for_ns=9 * SECOND) if parts_of(self, s.name).groups)
+        self.parts, self.client = parts_of(self, self.standby), next(iter(self.states))
         self.record = self.parts.store.get(self.client)
-        (self.replica,) = (each for each in self.record.replicas if each.gateway != self.taker)
+        (self.replica,) = (each for each in self.record.replicas if each.gateway != self.standby)
         other = parts_of(self, self.replica.gateway)
         other.grants.hear = other.coordinator.claims.hear_claim = lambda *_, **__: None
 
     def answer(self, *exceptions, number=0, is_owner_alive=False):
         answer = AnswerGroupClaim(number, is_owner_alive, exceptions)
         self.parts.groups.hear_answer(self.replica, answer, now_ns=self.now_ns)
-        notice(self, self.taker)
+        notice(self, self.standby)
 
     def forwarded(self):
         self.wait(0.05)
@@ -107,7 +107,7 @@ def test_group_gives_up_after_repeated_objections(monkeypatch):
 
 
 def ike_daemon_stops(mesh):
-    mesh.give(mesh.taker, inputs.IkeDaemonStopped())
+    mesh.give(mesh.standby, inputs.IkeDaemonStopped())
 
 
 def owner_returns(mesh):
@@ -153,9 +153,9 @@ def test_session_that_ends_during_the_takeover_is_not_revived(is_sent):
     mesh.answer()
     assert bool(mesh.forwarded()) == is_sent
     session_ends(mesh)
-    notice(mesh, mesh.taker)
+    notice(mesh, mesh.standby)
     mesh.wait(0.2)
-    assert not mesh.status(mesh.taker).roles
+    assert not mesh.status(mesh.standby).roles
     assert mesh.named_in(RemoveClient) or not is_sent
 
 
@@ -164,13 +164,13 @@ def test_group_waits_for_its_address_and_ends_if_the_host_refuses_it(method):
     mesh, _, _ = armed_client(method)
     mesh.delays_ns[TakeAddress] = 9 * SECOND
     mesh.kill(OWNER)
-    taker = mesh.wait_for(TakeAddress)
+    standby = mesh.wait_for(TakeAddress)
     mesh.wait(0.7)
-    assert parts_of(mesh, taker).groups
+    assert parts_of(mesh, standby).groups
     assert not [each for _, each in mesh.effects if isinstance(each, SendIke | ForwardArmed)]
-    mesh.give(taker, inputs.AddressFailed(ADDRESS, "refused"))
+    mesh.give(standby, inputs.AddressFailed(ADDRESS, "refused"))
     mesh.wait(0.01)
-    assert not parts_of(mesh, taker).groups
+    assert not parts_of(mesh, standby).groups
 
 
 def test_silent_clients_get_traffic_only_after_path_tests():
@@ -189,9 +189,9 @@ def test_only_an_authentic_response_from_the_prepared_endpoint_counts(flaw):
     mesh.answer()
     (response,) = (mesh._respond(each) for _, each in mesh.effects if isinstance(each, SendRedirect))
     if flaw == "damaged":
-        mesh.give(mesh.taker, replace(response, data=response.data[:-8] + bytes(8)))
+        mesh.give(mesh.standby, replace(response, data=response.data[:-8] + bytes(8)))
     else:
-        mesh.give(mesh.taker, replace(response, source=Endpoint(response.source.address, 4501)))
+        mesh.give(mesh.standby, replace(response, source=Endpoint(response.source.address, 4501)))
     assert not mesh.forwarded()
 
 
@@ -202,8 +202,8 @@ def test_repeated_response_sends_the_prepared_messages_once():
     assert mesh.forwarded() == [mesh.client]
     (response,) = (mesh._respond(each) for _, each in mesh.effects if isinstance(each, SendRedirect))
     mesh.parts.groups.path_opened(mesh.record.state.ike_sa.spis, now_ns=mesh.now_ns)
-    mesh.give(mesh.taker, response)
-    mesh.give(mesh.taker, inputs.ArmingPossible(lost=(mesh.client,)))
+    mesh.give(mesh.standby, response)
+    mesh.give(mesh.standby, inputs.ArmingPossible(lost=(mesh.client,)))
     assert mesh.forwarded() == mesh.named_in(SendRedirect) == [mesh.client]
     mesh.wait(1)
     assert mesh.events()["client-moved"] == 1
@@ -217,7 +217,7 @@ def test_client_that_the_kernel_lacks_is_installed_before_it_counts_as_served(re
     mesh.answer()
     assert mesh.forwarded()
     if is_detached:
-        mesh.parts.cases.detach(mesh.client)
+        mesh.parts.contexts.detach(mesh.client)
     mesh.wait_for(ActivateClient)
     assert mesh.named_in(InstallClient)
     assert not mesh.events()["clients-forwarding"]
@@ -232,7 +232,7 @@ def test_client_of_two_claims_goes_to_the_one_that_is_won_or_higher(boot, is_won
     mesh = Claiming("redirect")
     if is_won:
         mesh.answer()
-    answer = answer_to(mesh, mesh.taker, GatewayInstance(mesh.replica.gateway, boot), claim_of(mesh.record))
+    answer = answer_to(mesh, mesh.standby, GatewayInstance(mesh.replica.gateway, boot), claim_of(mesh.record))
     mesh.answer()
     assert list(answer.exceptions) == mesh.forwarded() == [mesh.client] * (is_won or boot == LOWEST)
 
@@ -287,15 +287,15 @@ def test_replica_excepts_a_client_that_it_is_taking_over_singly():
     mesh = Claiming("redirect")
     mesh.silent.add(mesh.client)
     mesh.answer()
-    mesh.parts.cases.detach(mesh.client)
-    assert answer_to(mesh, mesh.taker, mesh.replica, claim_of(mesh.record)).exceptions == (mesh.client,)
+    mesh.parts.contexts.detach(mesh.client)
+    assert answer_to(mesh, mesh.standby, mesh.replica, claim_of(mesh.record)).exceptions == (mesh.client,)
 
 
 def test_replica_that_yields_a_single_claim_notes_the_groups_ceiling():
     mesh = Claiming("redirect")
-    mesh.parts.cases.detach(mesh.client)
+    mesh.parts.contexts.detach(mesh.client)
     claimant = GatewayInstance(mesh.replica.gateway, HIGHEST)
-    assert not answer_to(mesh, mesh.taker, claimant, claim_of(mesh.record)).exceptions
+    assert not answer_to(mesh, mesh.standby, claimant, claim_of(mesh.record)).exceptions
     assert mesh.parts.store.get(mesh.client).keys[0].ceiling == CEILING
 
 
@@ -320,7 +320,7 @@ def test_granted_ceiling_applies_to_a_copy_that_a_third_gateway_has_replaced():
     answer_to(mesh, "b", claimant, claim_of(record, is_released=True))
     parts.grants.released(record.client)
     parts.store.put(RecordCopy(replace(record, epoch=Epoch(9, LOWEST)), ()))
-    assert parts.cases.detach(record.client) is None
+    assert parts.contexts.detach(record.client) is None
     assert parts.store.get(record.client).keys[0].ceiling == CEILING
 
 
@@ -334,7 +334,7 @@ def test_replica_yields_only_while_the_claimant_can_serve_the_client(event):
         parts.grants.address_came(record.state.ike_sa.local.address)
     else:
         parts.grants.gateway_lost("c" if event == "claimant lost" else "d")
-    assert (parts.cases.detach(record.client).state is State.YIELDED) == (event == "other gateway lost")
+    assert (parts.contexts.detach(record.client).state is State.YIELDED) == (event == "other gateway lost")
 
 
 def test_grant_ends_with_the_clients_session():
@@ -342,4 +342,4 @@ def test_grant_ends_with_the_clients_session():
     parts = parts_of(mesh, "b")
     answer_to(mesh, "b", claimant, claim_of(record, is_released=True))
     parts.store.drop(record.client, record.epoch)
-    assert parts.cases.detach(record.client) is None
+    assert parts.contexts.detach(record.client) is None

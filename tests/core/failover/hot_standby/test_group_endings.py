@@ -60,10 +60,10 @@ def liveness_check(ike_sa):
 def test_lanes_that_are_given_away_during_the_redirect_contain_no_number_that_is_used(is_detached):
     mesh = awaiting(SendRedirect)
     if is_detached:
-        mesh.parts.cases.detach(mesh.client)
+        mesh.parts.contexts.detach(mesh.client)
     lanes_are_given_away(mesh)
     floor = mesh.parts.store._ledger.book(key_ids(mesh.record)[0]).floor_for_others
-    notice(mesh, mesh.taker)
+    notice(mesh, mesh.standby)
     mesh.wait(0.3)
     assert all(last <= floor for *_, first, last in mesh.ranges if first <= last)
 
@@ -71,7 +71,7 @@ def test_lanes_that_are_given_away_during_the_redirect_contain_no_number_that_is
 def test_response_counts_after_its_client_has_left_the_group():
     mesh = awaiting(SendRedirect)
     mesh.silent.add(mesh.client)
-    mesh.parts.cases.detach(mesh.client)
+    mesh.parts.contexts.detach(mesh.client)
     mesh.wait(0.1)
     assert mesh.events()["client-moved"] == 1
 
@@ -100,9 +100,9 @@ def test_owner_that_returns_learns_of_the_redirect(kind):
     mesh, told = awaiting(kind), []
     mesh.parts.groups._notices.tell_owner = lambda *notice: told.append(notice[:4])
     mesh.parts.groups.gateway_alive(OWNER)
-    notice(mesh, mesh.taker)
+    notice(mesh, mesh.standby)
     mesh.wait(0.1)
-    assert (OWNER, mesh.client, mesh.record.epoch, OfferOutcome.CALLED) in told
+    assert (OWNER, mesh.client, mesh.record.epoch, OfferOutcome.REDIRECTED) in told
 
 
 def test_stopped_group_sends_none_of_its_queued_redirects():
@@ -118,14 +118,14 @@ def test_group_leaves_out_a_client_whose_inbound_spi_is_taken_meanwhile():
     mesh = Claiming("redirect", 2)
     _, (_, other) = mesh.states.items()
     child = replace(other.children[0], inbound_spi=mesh.record.state.children[0].inbound_spi)
-    mesh.parts.cases.create(bytes(16), replace(other, children=(child,)))
+    mesh.parts.contexts.create(bytes(16), replace(other, children=(child,)))
     mesh.answer()
     assert mesh.client not in mesh.forwarded()
 
 
 def test_request_takes_its_client_out_of_the_group():
     mesh = Claiming("redirect")
-    mesh.give(mesh.taker, liveness_check(mesh.record.state.ike_sa))
+    mesh.give(mesh.standby, liveness_check(mesh.record.state.ike_sa))
     assert not mesh.parts.groups
 
 
@@ -144,7 +144,7 @@ def test_detached_client_stays_with_a_live_owner_unless_released(cause):
     mesh, client, _ = armed_client()
     parts = parts_of(mesh, "b")
     assert not parts.groups.take(OWNER, [client], cause, now_ns=mesh.now_ns)
-    parts.cases.detach(client)
+    parts.contexts.detach(client)
     assert (parts.coordinator.state_of(client) is None) == (cause is _groups.Cause.DIED)
 
 
@@ -225,7 +225,7 @@ def test_passed_address_is_claimed_from_the_replica_and_a_request_does_not_cost_
     assert mesh.status("c").roles == {"yielded": 1}
     mesh.give("b", liveness_check(state.ike_sa))
     assert mesh.wait_for(ForwardArmed) == "b"
-    assert not parts.cases.detach(client).attempt.released
+    assert not parts.contexts.detach(client).attempt.released
 
 
 def test_client_that_has_come_to_need_an_answer_since_its_arming_joins_no_group():
@@ -242,8 +242,8 @@ def test_client_that_has_come_to_need_an_answer_since_its_arming_joins_no_group(
 def test_stopped_group_does_not_grant_a_client_whose_sas_are_in_the_kernel():
     mesh = awaiting(ForwardArmed)
     mesh.parts.groups.gateway_alive(OWNER)
-    notice(mesh, mesh.taker)
-    assert answer_to(mesh, mesh.taker, mesh.replica, claim_of(mesh.record)).exceptions == (mesh.client,)
+    notice(mesh, mesh.standby)
+    assert answer_to(mesh, mesh.standby, mesh.replica, claim_of(mesh.record)).exceptions == (mesh.client,)
 
 
 def test_release_is_not_forgotten_when_its_group_is_outbid():
@@ -251,7 +251,7 @@ def test_release_is_not_forgotten_when_its_group_is_outbid():
     parts = parts_of(mesh, "b")
     parts.groups.take(OWNER, [client], _groups.Cause.RELEASED, now_ns=mesh.now_ns)
     answer_to(mesh, "b", GatewayInstance("c", HIGHEST), claim_of(parts.store.get(client), is_released=True))
-    parts.cases.detach(client)
+    parts.contexts.detach(client)
     assert parts.coordinator.state_of(client) is State.YIELDED
 
 
@@ -260,7 +260,7 @@ def test_replica_stops_yielding_a_waiting_client_only_if_its_address_has_left(ha
     mesh, ended = Claiming("lan"), []
     mesh.parts.groups._notices.end_claim = lambda to, client, _: ended.append((to, client))
     mesh.parts.advertised_addresses.is_address_here = lambda _: not has_left
-    mesh.parts.cases.detach(mesh.client)
+    mesh.parts.contexts.detach(mesh.client)
     assert ((mesh.replica.gateway, mesh.client) in ended) == has_left
 
 
@@ -271,7 +271,7 @@ def test_redirect_is_not_continued_from_an_address_that_has_left(has_left):
     mesh.answer()
     mesh.wait_for(SendRedirect)
     mesh.parts.advertised_addresses.is_address_here = lambda _: not has_left
-    assert (mesh.parts.cases.detach(mesh.client).state is State.REDIRECTING) != has_left
+    assert (mesh.parts.contexts.detach(mesh.client).state is State.REDIRECTING) != has_left
 
 
 def test_message_ids_of_a_new_ike_sa_are_not_given_to_the_installed_one():
@@ -280,7 +280,7 @@ def test_message_ids_of_a_new_ike_sa_are_not_given_to_the_installed_one():
     new = replace(old, spis=replace(old.spis, responder=old.spis.initiator), message_id_responder=77)
     state = replace(mesh.record.state, ike_sas=(new,))
     mesh.parts.store.put(RecordCopy(replace(mesh.record, sequence=mesh.record.sequence + 1, state=state), ()))
-    installed = mesh.parts.cases.detach(mesh.client).installed.provisional.ike_sa
+    installed = mesh.parts.contexts.detach(mesh.client).installed.provisional.ike_sa
     assert (installed.spis, installed.message_id_responder) == (old.spis, old.message_id_responder)
 
 
@@ -304,4 +304,4 @@ def test_redirect_continues_outside_the_group_only_while_its_outcome_is_open(res
     if is_overdue:
         groups._burst.send(mesh.now_ns + 9 * SECOND)
     is_open = response == "cached" or (response == "missing" and not is_overdue)
-    assert mesh.parts.cases.detach(mesh.client).state is (State.REDIRECTING if is_open else State.WAITING)
+    assert mesh.parts.contexts.detach(mesh.client).state is (State.REDIRECTING if is_open else State.WAITING)

@@ -79,7 +79,7 @@ def test_address_has_traffic_before_any_work_for_a_single_client(is_planned, mon
         mesh.kill(OWNER)
     (holder,) = {mesh.wait_for(ForwardArmed) for _ in range(2)}
     assert len(mesh.named_in(ForwardArmed)) == 200
-    assert not list(mesh.cores[holder]._clients._parts.cases)
+    assert not list(mesh.cores[holder]._clients._parts.contexts)
     assert not [e for name, e in mesh.effects if name == holder and isinstance(e, Report) and e.client]
     for status in map(mesh.status, STANDBYS):
         assert status.roles == Counter(client.role for client in status.clients)

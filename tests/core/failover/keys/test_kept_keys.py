@@ -51,7 +51,7 @@ def test_key_whose_numbers_run_out_is_replaced():
 
 def test_last_counters_are_awaited_for_a_minute_and_only_from_a_running_former_owner():
     gateway, keys, context = moved()
-    context.whereabouts.former = SPARE
+    context.evidence.former = SPARE
     assert "last sequence numbers" in keys.why_rekey(context)
     assert [keys.awaits_counters(context, NOW + each * S) for each in (59, 60)] == [True, False]
     gateway.peers.fail(SPARE)

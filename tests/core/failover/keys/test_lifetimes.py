@@ -21,7 +21,7 @@ from gossipsa.core.model.effects import (
 )
 from gossipsa.core.model.inputs import RekeyTimesListed
 from gossipsa.core.model.lifetimes import Lifetime
-from gossipsa.core.model.record import BROUGHT
+from gossipsa.core.model.record import TICKET_SEQUENCE
 from gossipsa.identifiers import GatewayInstance
 from gossipsa.ipsec.security_association import SaCounters
 from tests.client_states import make_client_state
@@ -43,11 +43,11 @@ class Owner:
         self.contexts, self.effects = [], []
         for number in range(clients):
             state = make_client_state(Random(seed + number))
-            context = self.context = shared.cases.create(number.to_bytes(16), state)
+            context = self.context = shared.contexts.create(number.to_bytes(16), state)
             name, spis = state.ike_sa.connection, (spi_of(state.ike_sa), state.children[0].outbound_spi)
             times = {(name, ""): ike, (name, state.children[0].name): child}
             self.lifetimes.listed(RekeyTimesListed(seconds={}, lifetimes=times), now_ns=0)
-            context.whereabouts.taken_over(replace(context.record, **{"home": "b", **taken}), 0)
+            context.evidence.taken_over(replace(context.record, **{"home": "b", **taken}), 0)
             self.ages.imported(context, dict.fromkeys(spis, 0) if is_dated else {})
             self.lifetimes.imported(context, now_ns=at_s * S)
             self.contexts.append(context)
@@ -57,7 +57,7 @@ class Owner:
         seen = []
         while (due_ns := self.lifetimes.next_deadline_ns()) is not None and due_ns <= until_s * S:
             for context in self.contexts if is_awake else ():
-                context.whereabouts.hear(due_ns)
+                context.evidence.hear(due_ns)
             self.lifetimes.tick(now_ns=max(due_ns, self.now_s * S))
             seen += ((type(each), max(due_ns / S, self.now_s)) for each in self.shared.outbox.effects)
             self.effects, self.shared.outbox.effects = self.shared.outbox.effects or self.effects, []
@@ -118,9 +118,9 @@ def test_overdue_rekey_gets_its_chance_before_the_hard_lifetime_applies():
 
 def test_timers_wait_for_the_import_and_for_a_hung_ike_daemon():
     owner = Owner(child=Lifetime(100, 0, 110))
-    owner.shared.cases.kernel_only.update(owner.shared.replicator.clients())
+    owner.shared.contexts.kernel_only.update(owner.shared.replicator.clients())
     assert owner.run(200) == [(DiscardKey, 110)]
-    owner.shared.cases.kernel_only.clear()
+    owner.shared.contexts.kernel_only.clear()
     owner.shared.ike_daemon.stopped(is_hung=True)
     assert not owner.run(300)
     owner.shared.ike_daemon.started()
@@ -167,7 +167,7 @@ def test_child_sa_is_closed_after_its_inactivity(closes, expected):
         ({"ike": Lifetime(14_400, 0, 15_840), "former_owners": ("a",)}, 15),
         ({"ike": Lifetime(14_400, 0, 15_840), "home": "a"}, 15),
         ({"ike": Lifetime(200, 0, 220)}, 20),
-        ({"sequence": BROUGHT}, 70),
+        ({"sequence": TICKET_SEQUENCE}, 70),
         ({}, None),
     ],
 )
@@ -177,7 +177,7 @@ def test_ike_sa_of_unknown_age_gets_an_extra_rekey(settings, expected_s):
 
 
 def test_extra_rekey_waits_until_the_clients_request_is_answered():
-    owner = Owner(is_dated=False, sequence=BROUGHT)
+    owner = Owner(is_dated=False, sequence=TICKET_SEQUENCE)
     ids = owner.context.watch_message_ids()
     ids.ignored = 7
     assert not owner.run(120, is_awake=True)
@@ -189,14 +189,14 @@ def test_extra_rekey_waits_for_a_sleeper_and_never_times_out():
     owner = Owner(is_dated=False, ike=Lifetime(200, 0, 220))
     assert {kind for kind, _ in owner.run(999)} == {ActivateClient}
     owner.context.ike_window = None
-    owner.context.whereabouts.hear(999 * S)
+    owner.context.evidence.hear(999 * S)
     owner.lifetimes.heard(owner.context, 999 * S)
     assert owner.run(999) == [(RekeyIkeSa, 999)]
     assert not owner.lifetimes.is_waiting_for(owner.context)
 
 
 def test_extra_rekeys_are_paced():
-    owner = Owner(is_dated=False, sequence=BROUGHT, clients=20)
+    owner = Owner(is_dated=False, sequence=TICKET_SEQUENCE, clients=20)
     times = [at_s for _, at_s in owner.run(100, is_awake=True)]
     assert len(times) == 20
     assert times[-1] - times[0] == pytest.approx(19 * owner.shared.settings.takeover.rekey_interval_ns / S)

@@ -7,7 +7,7 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.failover.keys.numbers import TakerNumbers
+from gossipsa.core.failover.keys.numbers import TakeoverNumbers
 from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.model.failover_messages import CeilingClaim, ClientClaim
 from gossipsa.core.model.record import ClientRecord, KeyNumbers
@@ -21,13 +21,13 @@ CLIENT = ClientId(bytes(16))
 DEAD = GatewayInstance(GatewayName("dead"), BootId(bytes(16)))
 
 
-class Taker:
+class Standby:
     """A replica, and its copy of the record."""
 
     def __init__(self, name: str, number: int, lanes: int) -> None:
         self.me = GatewayInstance(GatewayName(name), BootId(bytes([number] * 16)))
         shared = make_shared(self.me, peers=AllLive())
-        self.numbers = TakerNumbers(shared)
+        self.numbers = TakeoverNumbers(shared)
         state = make_client_state(Random(1))
         self.spi = state.children[0].outbound_spi
         key = KeyNumbers(outbound_spi=self.spi, creator=DEAD, ceiling=SHARED_FIRST - 1)
@@ -60,23 +60,23 @@ class Taker:
 
 
 @pytest.fixture
-def takers() -> tuple[Taker, Taker]:
-    return Taker("one", 1, 0xFF), Taker("other", 2, 0xFF00)
+def takers() -> tuple[Standby, Standby]:
+    return Standby("one", 1, 0xFF), Standby("other", 2, 0xFF00)
 
 
-def test_takers_that_try_a_client_in_turns_use_up_no_numbers(takers: tuple[Taker, Taker]) -> None:
+def test_takers_that_try_a_client_in_turns_use_up_no_numbers(takers: tuple[Standby, Standby]) -> None:
     """It sleeps for hours: each try is a claim of one to the other, which ends without an answer."""
     seen = set()
     for _ in range(500):
-        for taker, other in (takers, takers[::-1]):
-            claim = taker.claim()
+        for standby, other in (takers, takers[::-1]):
+            claim = standby.claim()
             other.grant(claim)
             other.numbers.claim_ended(CLIENT, claim.epoch)
-            seen.add((taker.me.gateway, taker.range))
+            seen.add((standby.me.gateway, standby.range))
     assert len(seen) == 2
 
 
-def test_numbers_go_on_above_those_of_a_claimer_that_says_no_more(takers: tuple[Taker, Taker]) -> None:
+def test_numbers_go_on_above_those_of_a_claimer_that_says_no_more(takers: tuple[Standby, Standby]) -> None:
     """It may have died when the client had answered, and have sent up to its ceiling."""
     one, other = takers
     other_claim = other.claim()
@@ -92,7 +92,7 @@ def test_numbers_go_on_above_those_of_a_claimer_that_says_no_more(takers: tuple[
     assert one.range.first < other.range.first
 
 
-def test_numbers_go_on_above_those_of_a_later_record(takers: tuple[Taker, Taker]) -> None:
+def test_numbers_go_on_above_those_of_a_later_record(takers: tuple[Standby, Standby]) -> None:
     """Somebody served the client in the meantime."""
     one, other = takers
     claim = other.claim()

@@ -21,7 +21,7 @@ def test_new_key_is_the_way_out_also_if_only_the_end_was_told(hard: bool) -> Non
     client, state = ClientId(bytes(16)), make_client_state(Random(1), message_id_initiator=3)
     me = GatewayInstance(GatewayName("me"), BootId(bytes(16)))
     shared = make_shared(me, peers=AllLive())
-    shared.cases.create(client, state)
+    shared.contexts.create(client, state)
     ceilings = RaisedCeilings(shared)
     spi = state.children[0].outbound_spi
     reached = PacketLimitReached(outbound_spi=spi, destination=state.ike_sa.remote.address, hard=hard)

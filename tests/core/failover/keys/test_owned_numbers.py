@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from gossipsa.core.failover.keys import lane_sharing as _lane_sharing
 from gossipsa.core.failover.keys.lane_sharing import LaneSharing
-from gossipsa.core.failover.keys.numbers import RaisedCeilings, TakerNumbers
+from gossipsa.core.failover.keys.numbers import RaisedCeilings, TakeoverNumbers
 from gossipsa.core.failover.keys.paced_rekeys import REKEY_OVERDUE_NS, REKEY_REQUESTS_MAX, PacedRekeys
 from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
 from gossipsa.core.model.effects import ActivateClient, MoveNumbers, RekeyChild
@@ -22,7 +22,7 @@ from gossipsa.ipsec.lanes import LANE_COUNT, ROUND_PACKETS, SHARED_FIRST, LaneBo
 from tests.client_states import after_a_rekey, make_client_state
 from tests.core.failover.armed_mesh import OWNER, ArmedMesh
 from tests.core.failover.hot_standby.test_arming_conditions import counters_of, notice, parts_of
-from tests.core.failover.keys.test_numbers import Taker
+from tests.core.failover.keys.test_numbers import Standby
 from tests.core.failover.ownership.test_conflict import AllLive
 from tests.core.failover.shared import make_shared
 
@@ -36,7 +36,7 @@ SHARE = ShareLanes(to=ME.boot, number=5, shares=(LaneShare(*KEY, 0xF, 0, 0, Fals
 @pytest.fixture
 def owner():
     shared = make_shared(ME, peers=AllLive())
-    shared.cases.create(CLIENT, STATE)
+    shared.contexts.create(CLIENT, STATE)
     return shared
 
 
@@ -83,7 +83,7 @@ def test_share_of_another_key_with_the_same_spi_is_ignored(owner):
     ],
 )
 def test_only_an_sa_in_a_lane_that_is_near_its_limit_moves_on(owner, changes, moves):
-    ceilings, context = RaisedCeilings(owner), owner.cases.ours(CLIENT)
+    ceilings, context = RaisedCeilings(owner), owner.contexts.ours(CLIENT)
     near = PacketLimitReached(outbound_spi=SPI, destination=STATE.ike_sa.remote.address, hard=False)
     ceilings.packet_limit_reached(near, now_ns=0)
     assert context.record.ceiling_of(SPI) < SHARED_FIRST
@@ -95,7 +95,7 @@ def test_only_an_sa_in_a_lane_that_is_near_its_limit_moves_on(owner, changes, mo
 
 
 def test_each_failed_switchover_skips_a_round_until_only_a_rekey_helps(owner):
-    ceilings, context = RaisedCeilings(owner), owner.cases.ours(CLIENT)
+    ceilings, context = RaisedCeilings(owner), owner.contexts.ours(CLIENT)
     for _ in range(2):
         before = context.record.ceiling_of(SPI)
         ceilings.go_above_target(context, now_ns=0)
@@ -129,19 +129,19 @@ def test_range_of_a_replaced_key_is_not_given_to_its_successor():
 
 
 def test_released_client_is_taken_back_above_any_replicas_first_range(owner):
-    ranges = TakerNumbers(owner).free_ranges(owner.cases.ours(CLIENT).record)
+    ranges = TakeoverNumbers(owner).free_ranges(owner.contexts.ours(CLIENT).record)
     assert ranges[SPI].first >= SHARED_FIRST + ROUND_PACKETS
 
 
 def test_takeover_continues_above_what_was_sent_beyond_the_ceiling():
-    taker, sent = Taker("b", 1, 0xFF), SHARED_FIRST + 5
-    record = replace(taker.record, counters=counters_of(taker.record.state, sent=sent))
-    assert taker.numbers.free_ranges(record)[taker.spi].first > sent
+    standby, sent = Standby("b", 1, 0xFF), SHARED_FIRST + 5
+    record = replace(standby.record, counters=counters_of(standby.record.state, sent=sent))
+    assert standby.numbers.free_ranges(record)[standby.spi].first > sent
 
 
 @pytest.mark.parametrize("is_claimed_again", [False, True])
 def test_end_of_a_claim_does_not_lower_a_ceiling_that_the_owner_has_raised(is_claimed_again):
-    one, other, ceiling = Taker("b", 1, 0xFF), Taker("c", 2, 0xFF00), SHARED_FIRST + 3 * ROUND_PACKETS
+    one, other, ceiling = Standby("b", 1, 0xFF), Standby("c", 2, 0xFF00), SHARED_FIRST + 3 * ROUND_PACKETS
     one.grant(claim := other.claim())
     one.record = one.record.with_ceilings({one.spi: ceiling})
     if is_claimed_again:
@@ -153,18 +153,18 @@ def test_end_of_a_claim_does_not_lower_a_ceiling_that_the_owner_has_raised(is_cl
 
 @pytest.mark.parametrize("is_switchover", [False, True])
 def test_new_key_without_lanes_stops_only_a_switchover(is_switchover):
-    taker = Taker("b", 1, 0xFF)
-    taker.claim()
-    taker.attempt.consented = is_switchover
-    rekeyed = replace(taker.record, keys=(replace(taker.record.keys[0], outbound_spi=taker.spi + 1),))
-    assert taker.numbers.suffice(taker.attempt, rekeyed) != is_switchover
-    assert not taker.numbers.choose(taker.attempt, rekeyed)
+    standby = Standby("b", 1, 0xFF)
+    standby.claim()
+    standby.attempt.consented = is_switchover
+    rekeyed = replace(standby.record, keys=(replace(standby.record.keys[0], outbound_spi=standby.spi + 1),))
+    assert standby.numbers.suffice(standby.attempt, rekeyed) != is_switchover
+    assert not standby.numbers.choose(standby.attempt, rekeyed)
 
 
 def test_each_key_of_a_client_moves_by_itself():
     shared, second = make_shared(ME, peers=AllLive()), after_a_rekey(STATE).children[0]
-    shared.cases.create(CLIENT, replace(STATE, children=(*STATE.children, second)))
-    ceilings, context = RaisedCeilings(shared), shared.cases.ours(CLIENT)
+    shared.contexts.create(CLIENT, replace(STATE, children=(*STATE.children, second)))
+    ceilings, context = RaisedCeilings(shared), shared.contexts.ours(CLIENT)
     for _ in range(2):
         ceilings.numbers_spent(context, second.outbound_spi, now_ns=0)
     ceilings.use_known(context, 0)
@@ -177,7 +177,7 @@ def test_each_key_of_a_client_moves_by_itself():
 def test_child_of_a_client_that_refuses_rekeys_is_deleted_only_at_its_hard_limit(hard):
     shared = make_shared(ME, peers=AllLive())
     windows = replace(STATE.ike_sa, extensions=_MS_WINDOWS, conditions=NatCondition.CLIENT_BEHIND_NAT)
-    shared.cases.create(CLIENT, replace(STATE, ike_sas=(windows,)))
+    shared.contexts.create(CLIENT, replace(STATE, ike_sas=(windows,)))
     RaisedCeilings(shared).packet_limit_reached(
         PacketLimitReached(SPI, windows.remote.address, hard), now_ns=0
     )
@@ -189,12 +189,12 @@ def test_child_of_a_client_that_refuses_rekeys_is_deleted_only_at_its_hard_limit
 def test_takeover_is_followed_by_a_limited_number_of_rekeys_and_a_report():
     mesh = ArmedMesh("redirect", 1)
     mesh.kill(OWNER)
-    taker = mesh.wait_for(RekeyChild)
-    rekeys, (client,) = parts_of(mesh, taker).rekeys, mesh.states
+    standby = mesh.wait_for(RekeyChild)
+    rekeys, (client,) = parts_of(mesh, standby).rekeys, mesh.states
     for minute in range(1, REKEY_REQUESTS_MAX + 1):
         rekeys.schedule(client, now_ns=mesh.now_ns)
         rekeys.tick(now_ns=mesh.now_ns + minute * REKEY_OVERDUE_NS)
-    notice(mesh, taker)
+    notice(mesh, standby)
     assert mesh.named_in(RekeyChild) == [client] * REKEY_REQUESTS_MAX
     assert mesh.events()["rekey-overdue"] == 1
 
@@ -211,7 +211,7 @@ def rekeys_after_takeover():
     parts = parts_of(mesh, mesh.wait_for(ActivateClient))
     mesh.wait(0.05)
     assert not mesh.named_in(RekeyChild)
-    return parts.rekeys, parts.cases.ours(*mesh.states)
+    return parts.rekeys, parts.contexts.ours(*mesh.states)
 
 
 @pytest.mark.parametrize("is_asleep", [False, True])

@@ -44,7 +44,7 @@ def gateway(name):
 
 def connected(state=STATE, *, now_ns=5 * MS):
     shared, ages = gateway("a")
-    context = shared.cases.create(CLIENT, state)
+    context = shared.contexts.create(CLIENT, state)
     ages.changed(context, None, now_ns)
     return shared, ages, context
 

@@ -19,10 +19,10 @@ SPI = STATE.children[0].outbound_spi
 def after(readings):
     """Each reading is normal (-), shows the counter behind (b), or does so during an import (i)."""
     shared, rekeyed, blocked = make_shared(GatewayInstance("a", b"a" * 16), peers=AllLive()), [], []
-    context = shared.cases.create(CLIENT, STATE)
+    context = shared.contexts.create(CLIENT, STATE)
     keys = SpoiledKeys(shared)
     for reading in readings:
-        shared.cases.kernel_only = {CLIENT} if reading == "i" else set()
+        shared.contexts.kernel_only = {CLIENT} if reading == "i" else set()
         set_back = frozenset(() if reading == "-" else {(CLIENT, SPI)})
         rekeyed += keys.observed(EspObserved(accepted=frozenset(), set_back=set_back))
         blocked = list(keys.blocked())

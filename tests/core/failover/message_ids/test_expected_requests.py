@@ -37,7 +37,7 @@ def request(ike_sa: IkeSa, message_id: int, *, is_response: bool = False) -> byt
     return seal_message(message, ike_keys_of(ike_sa), iv=Random(message_id).randbytes(8))
 
 
-class Taker:
+class Standby:
     """Has taken a client over by a record that waits for request EXPECTED."""
 
     def __init__(self) -> None:
@@ -45,17 +45,17 @@ class Taker:
         self.outbox, self.replicator = owner.outbox, owner.replicator
         self.state = with_expected(owner.owned().record.state, EXPECTED)
         self.replicator.change(CLIENT, self.state)
-        self.cases, self.case = owner.cases, owner.case
+        self.contexts, self.context = owner.contexts, owner.context
         self.windows, self.deadlines = owner.ike_windows, owner.deadlines
         self.repair = owner.used_message_ids
-        self.windows.restoring(self.case, self.state.ike_sa)
-        self.windows.has(self.case, now_ns=0)
+        self.windows.restoring(self.context, self.state.ike_sa)
+        self.windows.has(self.context, now_ns=0)
         self.now_ns = 10**9
 
     def hear(self, *messages: bytes) -> None:
         for message in messages:
-            self.repair.ike_received(self.case, peek_header(message), message, now_ns=self.now_ns)
-            self.windows.hear(self.case, peek_header(message), message, now_ns=self.now_ns)
+            self.repair.ike_received(self.context, peek_header(message), message, now_ns=self.now_ns)
+            self.windows.hear(self.context, peek_header(message), message, now_ns=self.now_ns)
 
     def told(self, *, after_ns: int = 250_000_000) -> list[Effect]:
         """What the IKE daemon is told some time later, reports left out."""
@@ -67,140 +67,140 @@ class Taker:
 
 
 @pytest.fixture
-def taker() -> Taker:
-    return Taker()
+def standby() -> Standby:
+    return Standby()
 
 
-def test_request_that_the_ike_daemon_does_not_take_is_expected(taker: Taker) -> None:
-    taker.hear(request(taker.state.ike_sa, EXPECTED + 2))
-    assert taker.told(after_ns=0) == []
-    assert taker.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 2)]
-    assert taker.told() == []
+def test_request_that_the_ike_daemon_does_not_take_is_expected(standby: Standby) -> None:
+    standby.hear(request(standby.state.ike_sa, EXPECTED + 2))
+    assert standby.told(after_ns=0) == []
+    assert standby.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 2)]
+    assert standby.told() == []
 
 
-def test_request_that_comes_again_is_told_again(taker: Taker) -> None:
+def test_request_that_comes_again_is_told_again(standby: Standby) -> None:
     """It may have crossed the first word to the IKE daemon."""
-    ahead = request(taker.state.ike_sa, EXPECTED + 2)
-    taker.hear(ahead, ahead)
-    assert len(taker.told()) == 1
-    taker.hear(ahead)
-    assert taker.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 2)]
+    ahead = request(standby.state.ike_sa, EXPECTED + 2)
+    standby.hear(ahead, ahead)
+    assert len(standby.told()) == 1
+    standby.hear(ahead)
+    assert standby.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 2)]
 
 
-def test_request_that_the_ike_daemon_has_taken_meanwhile_is_its_own_affair(taker: Taker) -> None:
-    taker.hear(request(taker.state.ike_sa, EXPECTED + 1))
-    taker.replicator.change(CLIENT, with_expected(taker.state, EXPECTED + 2))
-    assert taker.told() == []
+def test_request_that_the_ike_daemon_has_taken_meanwhile_is_its_own_affair(standby: Standby) -> None:
+    standby.hear(request(standby.state.ike_sa, EXPECTED + 1))
+    standby.replicator.change(CLIENT, with_expected(standby.state, EXPECTED + 2))
+    assert standby.told() == []
 
 
-def test_request_whose_answer_was_lost_with_the_former_gateway_is_taken_once_more(taker: Taker) -> None:
-    taker.hear(request(taker.state.ike_sa, EXPECTED - 1))
-    assert taker.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED - 1, is_repeated=True)]
-    taker.replicator.change(CLIENT, with_expected(taker.state, EXPECTED - 1))
-    taker.hear(request(taker.state.ike_sa, EXPECTED - 1))
-    assert taker.told() == []
+def test_request_whose_answer_was_lost_with_the_former_gateway_is_taken_once_more(standby: Standby) -> None:
+    standby.hear(request(standby.state.ike_sa, EXPECTED - 1))
+    assert standby.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED - 1, is_repeated=True)]
+    standby.replicator.change(CLIENT, with_expected(standby.state, EXPECTED - 1))
+    standby.hear(request(standby.state.ike_sa, EXPECTED - 1))
+    assert standby.told() == []
 
 
 @pytest.mark.parametrize("message_id", [EXPECTED - 2, EXPECTED])
 def test_request_that_was_answered_long_ago_or_is_waited_for_is_the_ike_daemons_affair(
-    taker: Taker, message_id: int
+    standby: Standby, message_id: int
 ) -> None:
-    taker.hear(*[request(taker.state.ike_sa, message_id)] * 3)
-    assert taker.told() == []
+    standby.hear(*[request(standby.state.ike_sa, message_id)] * 3)
+    assert standby.told() == []
 
 
-def test_ike_daemon_that_waits_for_an_answer_is_told_later(taker: Taker) -> None:
+def test_ike_daemon_that_waits_for_an_answer_is_told_later(standby: Standby) -> None:
     """charon would ask anew under the same message ID, and take the old answer for the new one."""
-    asking = taker.state.with_message_ids(initiator=4, responder=EXPECTED)
-    taker.replicator.change(CLIENT, asking)
-    taker.windows.changed(taker.case, now_ns=taker.now_ns)
-    taker.hear(request(taker.state.ike_sa, EXPECTED + 1))
-    assert taker.told() == []
-    taker.hear(request(taker.state.ike_sa, 3, is_response=True))
-    assert taker.told(after_ns=150_000_000) == []
-    assert taker.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 1)]
+    asking = standby.state.with_message_ids(initiator=4, responder=EXPECTED)
+    standby.replicator.change(CLIENT, asking)
+    standby.windows.changed(standby.context, now_ns=standby.now_ns)
+    standby.hear(request(standby.state.ike_sa, EXPECTED + 1))
+    assert standby.told() == []
+    standby.hear(request(standby.state.ike_sa, 3, is_response=True))
+    assert standby.told(after_ns=150_000_000) == []
+    assert standby.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 1)]
 
 
-def test_ike_daemon_that_is_about_to_ask_is_told_later(taker: Taker) -> None:
-    taker.hear(request(taker.state.ike_sa, EXPECTED + 1))
-    taker.now_ns += 150_000_000
-    taker.windows.asks(taker.case, now_ns=taker.now_ns)
-    assert taker.told(after_ns=100_000_000) == []
-    assert taker.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 1)]
+def test_ike_daemon_that_is_about_to_ask_is_told_later(standby: Standby) -> None:
+    standby.hear(request(standby.state.ike_sa, EXPECTED + 1))
+    standby.now_ns += 150_000_000
+    standby.windows.asks(standby.context, now_ns=standby.now_ns)
+    assert standby.told(after_ns=100_000_000) == []
+    assert standby.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 1)]
 
 
-def test_response_says_nothing_of_requests(taker: Taker) -> None:
-    taker.hear(*[request(taker.state.ike_sa, EXPECTED + 1, is_response=True)] * 3)
-    assert taker.told() == []
+def test_response_says_nothing_of_requests(standby: Standby) -> None:
+    standby.hear(*[request(standby.state.ike_sa, EXPECTED + 1, is_response=True)] * 3)
+    assert standby.told() == []
 
 
-def test_forged_request_changes_nothing(taker: Taker) -> None:
-    genuine = request(taker.state.ike_sa, EXPECTED + 1)
+def test_forged_request_changes_nothing(standby: Standby) -> None:
+    genuine = request(standby.state.ike_sa, EXPECTED + 1)
     forged = genuine[:-1] + bytes([genuine[-1] ^ 1])
-    taker.hear(forged, forged)
-    assert taker.told() == []
-    taker.hear(genuine, forged)
-    assert taker.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 1)]
+    standby.hear(forged, forged)
+    assert standby.told() == []
+    standby.hear(genuine, forged)
+    assert standby.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 1)]
 
 
-def test_client_whose_requests_were_taken_may_be_ahead_later(taker: Taker) -> None:
+def test_client_whose_requests_were_taken_may_be_ahead_later(standby: Standby) -> None:
     """A gateway that stood still finds a request that waited for it, and answers."""
-    taker.replicator.change(CLIENT, with_expected(taker.state, EXPECTED + 1))
-    taker.windows.changed(taker.case, now_ns=taker.now_ns)
-    taker.hear(request(taker.state.ike_sa, EXPECTED + 2))
-    assert taker.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 2)]
+    standby.replicator.change(CLIENT, with_expected(standby.state, EXPECTED + 1))
+    standby.windows.changed(standby.context, now_ns=standby.now_ns)
+    standby.hear(request(standby.state.ike_sa, EXPECTED + 2))
+    assert standby.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 2)]
 
 
-def test_client_that_the_ike_daemon_has_by_itself_may_be_ahead(taker: Taker) -> None:
+def test_client_that_the_ike_daemon_has_by_itself_may_be_ahead(standby: Standby) -> None:
     """Another gateway, that took ours for dead, had it for a moment and answered it."""
-    taker.case.ike_window = None
-    taker.hear(request(taker.state.ike_sa, EXPECTED + 1))
-    assert taker.told() == []
-    assert taker.told(after_ns=10**9) == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 1)]
+    standby.context.ike_window = None
+    standby.hear(request(standby.state.ike_sa, EXPECTED + 1))
+    assert standby.told() == []
+    assert standby.told(after_ns=10**9) == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 1)]
 
 
-def test_answer_that_the_ike_daemon_gave_is_repeated_by_it(taker: Taker) -> None:
-    taker.replicator.change(CLIENT, with_expected(taker.state, EXPECTED + 1))
-    taker.windows.changed(taker.case, now_ns=taker.now_ns)
-    taker.hear(request(taker.state.ike_sa, EXPECTED))
-    assert taker.told() == []
+def test_answer_that_the_ike_daemon_gave_is_repeated_by_it(standby: Standby) -> None:
+    standby.replicator.change(CLIENT, with_expected(standby.state, EXPECTED + 1))
+    standby.windows.changed(standby.context, now_ns=standby.now_ns)
+    standby.hear(request(standby.state.ike_sa, EXPECTED))
+    assert standby.told() == []
 
 
-def test_client_that_went_elsewhere_is_nobody_to_wait_for(taker: Taker) -> None:
-    taker.hear(*[request(taker.state.ike_sa, EXPECTED + 1)] * 3)
-    taker.cases.disown(taker.case)
-    assert taker.told() == []
+def test_client_that_went_elsewhere_is_nobody_to_wait_for(standby: Standby) -> None:
+    standby.hear(*[request(standby.state.ike_sa, EXPECTED + 1)] * 3)
+    standby.contexts.disown(standby.context)
+    assert standby.told() == []
 
 
-def test_ike_daemon_that_was_told_replaces_the_keys_that_others_had(taker: Taker) -> None:
+def test_ike_daemon_that_was_told_replaces_the_keys_that_others_had(standby: Standby) -> None:
     """charon puts off what it is asking when it is told a message ID."""
-    owned = taker.replicator.get(CLIENT)
+    owned = standby.replicator.get(CLIENT)
     assert owned is not None
     keys = tuple(msgspec.structs.replace(key, ceiling=CREATOR_CEILING + 1) for key in owned.record.keys)
     owned.record = msgspec.structs.replace(owned.record, keys=keys)
-    taker.hear(request(taker.state.ike_sa, EXPECTED + 1))
-    assert taker.told() != []
-    taker.replicator.change(CLIENT, with_expected(taker.state, EXPECTED + 2))
-    taker.windows.changed(taker.case, now_ns=taker.now_ns)
-    assert [each.outbound_spi for each in taker.outbox.effects if isinstance(each, RekeyChild)] == [
+    standby.hear(request(standby.state.ike_sa, EXPECTED + 1))
+    assert standby.told() != []
+    standby.replicator.change(CLIENT, with_expected(standby.state, EXPECTED + 2))
+    standby.windows.changed(standby.context, now_ns=standby.now_ns)
+    assert [each.outbound_spi for each in standby.outbox.effects if isinstance(each, RekeyChild)] == [
         key.outbound_spi for key in keys
     ]
 
 
 @pytest.mark.parametrize("order", ["request skip report", "request report skip", "skip request report"])
-def test_response_that_a_skip_has_erased_is_made_again(taker, order):
+def test_response_that_a_skip_has_erased_is_made_again(standby, order):
     """The answer to a skip can overtake the IKE daemon's report of a response from before that skip."""
-    case, liveness_check = taker.case, request(taker.state.ike_sa, EXPECTED)
-    taker.repair.confirm(case, now_ns=taker.now_ns)
+    context, liveness_check = standby.context, request(standby.state.ike_sa, EXPECTED)
+    standby.repair.confirm(context, now_ns=standby.now_ns)
     for step in order.split():
         if step == "request":
-            taker.hear(liveness_check)
+            standby.hear(liveness_check)
         elif step == "skip":
-            taker.repair.skipped(case, is_applied=True, now_ns=taker.now_ns)
-            taker.windows.has(case, now_ns=0)
+            standby.repair.skipped(context, is_applied=True, now_ns=standby.now_ns)
+            standby.windows.has(context, now_ns=0)
         else:
-            taker.replicator.change(CLIENT, with_expected(case.record.state, EXPECTED + 1))
-            taker.windows.changed(case, now_ns=taker.now_ns)
-    taker.hear(liveness_check)
+            standby.replicator.change(CLIENT, with_expected(context.record.state, EXPECTED + 1))
+            standby.windows.changed(context, now_ns=standby.now_ns)
+    standby.hear(liveness_check)
     is_erased = not order.startswith("skip")
-    assert (case.has_question, case.window.is_erased) == (is_erased, is_erased)
+    assert (context.has_question, context.window.is_erased) == (is_erased, is_erased)

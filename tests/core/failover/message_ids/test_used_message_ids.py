@@ -35,15 +35,15 @@ class Session:
 
     def __init__(self, *, ahead: int = 0, known: int = KNOWN, fates: Iterable[str] = ()) -> None:
         self.owner = Owner()
-        self.case, self.repair, self.sync = (
-            self.owner.case,
+        self.context, self.repair, self.sync = (
+            self.owner.context,
             self.owner.used_message_ids,
             self.owner.ike_windows,
         )
         self.now_ns = SPOKE_NS
         self.report(known)
-        self.state = self.case.record.state
-        self.sync.restoring(self.case, self.state.ike_sa)
+        self.state = self.context.record.state
+        self.sync.restoring(self.context, self.state.ike_sa)
         self.client = Client(self.state, expects=known + ahead, compares=True)
         self.awaited = known
         """A response with this ID would make the IKE daemon delete the IKE_SA."""
@@ -54,11 +54,11 @@ class Session:
         self._fates = iter(fates)
 
     def report(self, message_id: int) -> None:
-        state = self.case.record.state
+        state = self.context.record.state
         self.owner.replicator.change(
             CLIENT, state.with_message_ids(initiator=message_id, responder=state.ike_sa.message_id_responder)
         )
-        self.sync.changed(self.case, now_ns=self.now_ns)
+        self.sync.changed(self.context, now_ns=self.now_ns)
 
     def ask(self) -> None:
         """The IKE daemon sends a request."""
@@ -69,7 +69,7 @@ class Session:
         return self.client.answer(msgspec.structs.replace(request, message_id=message_id))
 
     def receive(self, data: bytes) -> None:
-        self.repair.ike_received(self.case, peek_header(data), data, now_ns=self.now_ns)
+        self.repair.ike_received(self.context, peek_header(data), data, now_ns=self.now_ns)
 
     def deliver(self, data: bytes) -> bytes | None:
         fate = next(self._fates, "arrives")
@@ -82,7 +82,7 @@ class Session:
         while (due_ns := self.owner.deadlines.next_deadline_ns()) is not None and due_ns <= end_ns:
             self.now_ns = due_ns
             if self.has_traffic:
-                self.case.whereabouts.heard_ns = due_ns
+                self.context.evidence.heard_ns = due_ns
             self.owner.deadlines.tick(now_ns=due_ns)
             self._carry_out()
         self.now_ns = end_ns
@@ -101,7 +101,7 @@ class Session:
                     self.skips.append(message_id)
                     if self.accepts_skips:
                         self.awaited = message_id
-                    self.repair.skipped(self.case, is_applied=self.accepts_skips, now_ns=self.now_ns)
+                    self.repair.skipped(self.context, is_applied=self.accepts_skips, now_ns=self.now_ns)
                 case RekeyChild():
                     self.rekeys += 1
 
@@ -113,7 +113,7 @@ def test_client_that_is_behind_catches_up_with_the_request_in_flight(behind: int
     session.ask()
     session.run(1 if behind <= 3 else 11)
     assert (session.client.expects, session.skips) == (KNOWN, [])
-    assert session.case.record.first_untaken is None
+    assert session.context.record.first_untaken is None
 
 
 @settings(max_examples=30, deadline=None)
@@ -122,7 +122,7 @@ def test_any_distance_is_repaired_and_the_aborted_rekey_repeated(fates: list[str
     session = Session(ahead=ahead, fates=fates)
     session.ask()
     session.run(900)
-    assert session.client.expects == session.awaited == session.case.ike_sa.message_id_initiator
+    assert session.client.expects == session.awaited == session.context.ike_sa.message_id_initiator
     assert session.rekeys == len(session.state.children)
     assert session.owner.deadlines.next_deadline_ns() is None
 
@@ -141,7 +141,7 @@ def test_client_is_led_above_all_that_a_takeover_has_tried(fates: list[str], ahe
             redirect.hear(answer)
     session.awaited, session.has_traffic = redirect.end_message_id, False
     session.report(session.awaited)
-    session.repair.taken_over(session.case, redirect, now_ns=session.now_ns)
+    session.repair.taken_over(session.context, redirect, now_ns=session.now_ns)
     session.run(900)
     assert (session.client.expects, session.skips) == (session.awaited, [])
 
@@ -151,7 +151,7 @@ def test_client_is_left_alone(why: str) -> None:
     session = Session()
     answer = session.answer(KNOWN)
     if why == "never shared":
-        session.case.ike_window = None
+        session.context.ike_window = None
     if why != "not asked":
         session.ask()
     if why == "answers":
@@ -159,9 +159,9 @@ def test_client_is_left_alone(why: str) -> None:
     elif why == "fragment":
         session.receive(answer[:16] + bytes([PayloadType.SKF]) + answer[17:])
     elif why == "contested":
-        session.case.whereabouts.contest_with(RIVAL, session.now_ns)
+        session.context.evidence.contest_with(RIVAL, session.now_ns)
     elif why == "disowned":
-        session.owner.cases.disown(session.case)
+        session.owner.contexts.disown(session.context)
     session.run(200)
     assert (session.sent, session.skips) == ({}, [])
 
@@ -178,7 +178,7 @@ def test_ike_daemon_can_give_up_a_silent_client() -> None:
 @pytest.mark.parametrize(("is_blocked", "seconds"), [(True, 4), (False, 29)])
 def test_request_is_retransmitted_before_a_leap_aborts_it(is_blocked: bool, seconds: int) -> None:
     session = Session(ahead=1)
-    session.case.installed.unusable = frozenset({1} if is_blocked else ())
+    session.context.installed.unusable = frozenset({1} if is_blocked else ())
     session.ask()
     session.run(seconds)
     assert session.skips == []
@@ -192,7 +192,7 @@ def test_leaps_end(known: int) -> None:
     session.ask()
     session.run(200)
     assert session.awaited == min(known + 128, MESSAGE_ID_MAX)
-    assert session.case.record.first_untaken == SentRequest(spis=session.owner.spis, message_id=known)
+    assert session.context.record.first_untaken == SentRequest(spis=session.owner.spis, message_id=known)
 
 
 def test_forged_response_and_further_reports_do_not_delay_the_repair() -> None:
@@ -210,9 +210,9 @@ def test_forged_response_and_further_reports_do_not_delay_the_repair() -> None:
 def test_reclaim_waits_until_the_ike_daemon_accepts_the_skip() -> None:
     session = Session()
     session.accepts_skips = False
-    session.repair.reclaim(session.case, first=0, count=2, was_called=True, now_ns=session.now_ns)
+    session.repair.reclaim(session.context, first=0, count=2, was_redirected=True, now_ns=session.now_ns)
     session.run(2)
-    assert session.client.expects == session.case.ike_sa.message_id_initiator == KNOWN
+    assert session.client.expects == session.context.ike_sa.message_id_initiator == KNOWN
     session.accepts_skips = True
     session.run(2)
     assert session.client.expects == session.awaited == KNOWN + 2
@@ -221,7 +221,7 @@ def test_reclaim_waits_until_the_ike_daemon_accepts_the_skip() -> None:
 def test_unused_reservation_is_offered_again() -> None:
     session = Session(fates=["is lost"] * 99)
     for _ in range(2):
-        session.repair.reserve(session.case)
+        session.repair.reserve(session.context)
         session.run(0)
     assert session.skips == [KNOWN + RESERVED]
 
@@ -229,9 +229,9 @@ def test_unused_reservation_is_offered_again() -> None:
 @pytest.mark.parametrize("daemon", ["was not told", "has skipped", "has asked since"])
 def test_adopted_gap_is_filled_whatever_the_ike_daemon_knows(daemon: str) -> None:
     session = Session(ahead=-RESERVED)
-    session.case.ike_window = None
+    session.context.ike_window = None
     session.owner.replicator.note_untaken(CLIENT, session.owner.redirect(KNOWN - RESERVED))
-    session.repair.recover(session.case, now_ns=session.now_ns)
+    session.repair.recover(session.context, now_ns=session.now_ns)
     if daemon == "was not told":
         session.awaited -= RESERVED
     elif daemon == "has asked since":
@@ -244,9 +244,9 @@ def test_many_silent_clients_are_served_in_turn() -> None:
     owner, reached = Owner(), []
     for number in range(2, 152):
         state = make_client_state(Random(number), message_id_initiator=2)
-        case = owner.cases.create(ClientId(bytes([number]) * 16), state)
-        case.watch_message_ids()
-        owner.ike_windows.asks(case, now_ns=0)
+        context = owner.contexts.create(ClientId(bytes([number]) * 16), state)
+        context.watch_message_ids()
+        owner.ike_windows.asks(context, now_ns=0)
     for end_ns in (2 * SECOND, 3 * SECOND):
         while (due_ns := owner.deadlines.next_deadline_ns()) < end_ns:
             owner.deadlines.tick(now_ns=due_ns)

@@ -74,7 +74,7 @@ class AllLive:
     def ike_addresses(self, name: GatewayName) -> tuple[IpAddress, ...]:
         return ()
 
-    def holder(self, name: GatewayName) -> GatewayInstance | None:
+    def instance(self, name: GatewayName) -> GatewayInstance | None:
         return None
 
 
@@ -85,7 +85,7 @@ class Owner:
         state = make_client_state(Random(1), message_id_initiator=3)
         shared = self.shared = make_shared(ME, peers=AllLive(), own=(state.ike_sa.local.address,))
         self.outbox, self.replicator = shared.outbox, shared.replicator
-        self.cases, self.deadlines = shared.cases, shared.cases.deadlines
+        self.contexts, self.deadlines = shared.contexts, shared.contexts.deadlines
         self.announcer = Announcer(shared)
         self.used_message_ids = UsedMessageIds(shared)
         self.rekeys = PacedRekeys(shared, ids=self.used_message_ids)
@@ -95,8 +95,8 @@ class Owner:
         self.conflicts = Conflicts(
             shared, announcer=self.announcer, rekeys=self.rekeys, removals=self.removals
         )
-        self.case = self.cases.create(CLIENT, state)
-        self.conflicts.hear(self.case, now_ns=SPOKE_NS)
+        self.context = self.contexts.create(CLIENT, state)
+        self.conflicts.hear(self.context, now_ns=SPOKE_NS)
 
     def owned(self) -> OwnedRecord:
         owned = self.replicator.get(CLIENT)
@@ -104,7 +104,7 @@ class Owner:
         return owned
 
     def meet(self, now_ns: int, rival: Rival = RIVAL) -> bool:
-        return self.conflicts.meet(self.case, rival, now_ns=now_ns)
+        return self.conflicts.meet(self.context, rival, now_ns=now_ns)
 
     def redirect(self, message_id: int) -> SentRequest:
         return SentRequest(spis=self.spis, message_id=message_id)
@@ -112,10 +112,10 @@ class Owner:
     def came_by(self, *, message_id: int) -> None:
         """The client is here since it answered that request."""
         record = msgspec.structs.replace(self.owned().record, last_redirect=self.redirect(message_id))
-        self.cases.own(record)
+        self.contexts.own(record)
 
     def rival(self, *, message_id: int) -> Rival:
-        return msgspec.structs.replace(RIVAL, obeyed=self.redirect(message_id + 1))
+        return msgspec.structs.replace(RIVAL, last_confirmed=self.redirect(message_id + 1))
 
     def flush(self) -> None:
         self.shared.notices.send()
@@ -165,7 +165,7 @@ def test_silent_client_that_connected_twice_is_asked_before_it_is_given_up(owner
     connection = RecordVersion(client=ClientId(bytes([1]) * 16), epoch=RIVAL.epoch, sequence=1)
     rival = msgspec.structs.replace(RIVAL, connection=connection)
     assert not owner.meet(SPOKE_NS + RECENT_NS + 1, rival)
-    assert owner.case.whereabouts.to_ask == rival
+    assert owner.context.evidence.to_ask == rival
     assert CLIENT in owner.replicator
 
 
@@ -179,9 +179,9 @@ def test_client_that_the_rival_leaves_to_us_stays(owner: Owner) -> None:
 
 def test_client_that_is_being_taken_out_is_leaving_until_it_is_gone(owner: Owner) -> None:
     owner.meet(SPOKE_NS + RECENT_NS + 1)
-    assert owner.case.is_leaving
+    assert owner.context.is_leaving
     owner.removals.removed(CLIENT, ())
-    assert not owner.case.is_leaving
+    assert not owner.context.is_leaving
 
 
 def test_gateway_that_yields_tells_the_last_numbers_that_it_received(owner: Owner) -> None:
@@ -202,7 +202,7 @@ def test_gateway_that_yields_tells_the_last_numbers_that_it_received(owner: Owne
 def test_owner_that_hears_the_client_waits_and_asserts_itself_above_the_rival(owner: Owner) -> None:
     owner.owned().in_use = {7: NumberRange(1 << 30, 2 << 30)}
     assert not owner.meet(SPOKE_NS)
-    owner.conflicts.hear(owner.case, now_ns=SPOKE_NS + FRESH_NS)
+    owner.conflicts.hear(owner.context, now_ns=SPOKE_NS + FRESH_NS)
     assert owner.owned().record.epoch == Epoch(RIVAL.epoch.counter + 1, ME.boot)
     assert owner.owned().in_use == {7: NumberRange(1 << 30, 2 << 30)}
     assert owner.reported() == ["owner-contested", "owner-asserted"]
@@ -213,13 +213,13 @@ def test_owner_that_hears_the_client_waits_and_asserts_itself_above_the_rival(ow
 def test_rival_that_dies_before_it_is_told_is_told_when_it_starts_anew(owner: Owner) -> None:
     """It may have taken the client, and its IKE daemon may have it still: it gets the record back."""
     owner.meet(SPOKE_NS)
-    owner.conflicts.hear(owner.case, now_ns=SPOKE_NS + FRESH_NS)
+    owner.conflicts.hear(owner.context, now_ns=SPOKE_NS + FRESH_NS)
     assert owner.owned().record.former_owners == (OTHER,)
 
 
 def test_rival_is_told_of_the_assertion(owner: Owner) -> None:
     owner.meet(SPOKE_NS)
-    owner.conflicts.hear(owner.case, now_ns=SPOKE_NS + FRESH_NS)
+    owner.conflicts.hear(owner.context, now_ns=SPOKE_NS + FRESH_NS)
     owner.announcer.flush(now_ns=SPOKE_NS + FRESH_NS)
     ownership = Ownership.of(owner.owned().record)
     assert owner.outbox.messages == [(OTHER, AnnounceOwnership(ownerships=(ownership,)))]
@@ -227,7 +227,7 @@ def test_rival_is_told_of_the_assertion(owner: Owner) -> None:
 
 def test_word_that_may_be_older_than_the_conflict_settles_nothing(owner: Owner) -> None:
     owner.meet(SPOKE_NS)
-    owner.conflicts.hear(owner.case, now_ns=SPOKE_NS + FRESH_NS - 1)
+    owner.conflicts.hear(owner.context, now_ns=SPOKE_NS + FRESH_NS - 1)
     assert owner.reported() == ["owner-contested"]
 
 
@@ -247,7 +247,7 @@ def test_repeated_news_of_a_rival_do_not_prolong_the_wait_and_the_highest_epoch_
     for rival, now_ns in ((RIVAL, SPOKE_NS), (higher, SPOKE_NS + 10), (RIVAL, SPOKE_NS + 20)):
         assert not owner.meet(now_ns, rival)
     assert owner.deadlines.next_deadline_ns() == SPOKE_NS + PATIENCE_NS
-    owner.conflicts.hear(owner.case, now_ns=SPOKE_NS + FRESH_NS)
+    owner.conflicts.hear(owner.context, now_ns=SPOKE_NS + FRESH_NS)
     assert owner.owned().record.epoch.counter == 9
 
 
@@ -259,7 +259,7 @@ def test_claim_of_a_client_that_is_heard_is_answered_with_a_higher_epoch(
 ) -> None:
     now_ns = SPOKE_NS + (0 if heard else RECENT_NS + 1)
     claim = Rival(OTHER, Epoch(claimed, ME.boot))
-    owner.conflicts.hear_claim(owner.case, claim, now_ns=now_ns)
+    owner.conflicts.hear_claim(owner.context, claim, now_ns=now_ns)
     assert owner.owned().record.epoch.counter == counter
     owner.announcer.flush(now_ns=now_ns)
     assert [to for to, _ in owner.outbox.messages] == [OTHER]

@@ -54,7 +54,7 @@ def test_last_replica_entrusts_its_copy_and_then_lanes_and_repeats_that():
     assert review(gateway, 4_000)[SPARE].remaining_s == 0
 
 
-@pytest.mark.parametrize("fact", ["consented", "is_brought", "over", "may_have_ended", "deferred_ns"])
+@pytest.mark.parametrize("fact", ["consented", "is_from_ticket", "over", "may_have_ended", "deferred_ns"])
 def test_record_that_is_served_or_probably_stale_is_not_spread(fact):
     gateway, context = last_replica()
     setattr(context.attempt, fact, 1)
@@ -106,7 +106,7 @@ def test_takeover_that_has_not_tried_the_client_entrusts_nothing():
     gateway = OneGateway("")
     gateway.peers.fail(OWNER)
     gateway.keep(record_of(replicas=(ME,)))
-    gateway.cases.begin_takeover(CLIENT, TakeoverAttempt.of(record_of()), now_ns=NOW)
+    gateway.contexts.begin_takeover(CLIENT, TakeoverAttempt.of(record_of()), now_ns=NOW)
     assert not review(gateway)
 
 
@@ -116,7 +116,7 @@ def test_entrusted_copy_is_taken_over_until_its_time_is_up(remaining_s, kept_s):
     assert entrust(gateway, remaining_s=remaining_s)
     assert CLIENT in gateway.shared.entrusted
     review(gateway, kept_s - 1)
-    assert gateway.cases.single_takeover(CLIENT).attempt.released
+    assert gateway.contexts.single_takeover(CLIENT).attempt.released
     review(gateway, kept_s)
     assert CLIENT not in gateway.store
     review(gateway, kept_s)
@@ -139,7 +139,7 @@ def test_client_of_a_live_owner_is_not_accepted():
     assert not entrust(gateway, is_released=False)
     gateway.peers.fail(OWNER)
     assert entrust(gateway, is_released=False)
-    assert not gateway.cases.single_takeover(CLIENT).attempt.released
+    assert not gateway.contexts.single_takeover(CLIENT).attempt.released
 
 
 @pytest.mark.parametrize(
@@ -189,7 +189,7 @@ def test_entrusted_copy_of_a_replaced_connection_is_not_passed_on():
     gateway = OneGateway()
     entrust(gateway, record_of(replicas=(ME,)))
     gateway.peers.fail(OWNER)
-    gateway.cases.single_takeover(CLIENT).attempt.defer_install(NOW)
+    gateway.contexts.single_takeover(CLIENT).attempt.defer_install(NOW)
     assert not review(gateway)
 
 

@@ -46,7 +46,7 @@ def charon_asks(gateway, context):
 
 
 def contest(context):
-    context.whereabouts.contest_with(Rival(OWNER.gateway, record_of().epoch), NOW)
+    context.evidence.contest_with(Rival(OWNER.gateway, record_of().epoch), NOW)
 
 
 def choose_for_a_move(context):
@@ -78,7 +78,7 @@ def test_presumed_client_without_numbers_is_asked_instead_of_rekeyed(gateway):
 def test_waiting_repair_resumes_when_the_client_wakes_up(gateway, is_waiting, silent_s, resumes):
     context = gateway.own()
     context.watch_message_ids().want(12)
-    context.window.is_waiting, context.whereabouts.heard_ns = is_waiting, NOW - silent_s * S
+    context.window.is_waiting, context.evidence.heard_ns = is_waiting, NOW - silent_s * S
     gateway.conflicts.hear(context, now_ns=NOW)
     assert bool(gateway.done(ActivateClient)) == resumes
 
@@ -108,7 +108,7 @@ def test_roamed_client_is_reinstalled_once_nothing_else_decides_about_it(gateway
     gateway.tick(3 * S)
     gateway.quiet_clients.abort_ike_rekey(context, NOW)
     assert context.is_ours
-    context.state, context.whereabouts.contest = State.OURS, None
+    context.state, context.evidence.contest = State.OURS, None
     gateway.tick(6 * S)
     assert (context.attempt.remote, context.attempt.released, context.attempt.with_address) == (
         ELSEWHERE,
@@ -122,7 +122,7 @@ def test_roamed_client_is_reinstalled_once_nothing_else_decides_about_it(gateway
     [
         lambda gateway: gateway.replicator.change(CLIENT, state_of(remote=ELSEWHERE)),
         OneGateway.lose_address,
-        lambda gateway: gateway.cases.disown(gateway.cases.ours(CLIENT)),
+        lambda gateway: gateway.contexts.disown(gateway.contexts.ours(CLIENT)),
     ],
     ids=["charon has followed", "address has left", "client has left"],
 )
@@ -161,7 +161,7 @@ def test_lost_response_is_made_again_only_once_the_keys_are_known(gateway):
     context = gateway.own(WITHOUT_KEYS)
     gateway.replicator.change(CLIENT, context.record.state.with_message_ids(initiator=10, responder=5))
     context.watch_message_ids().ignored = 4
-    gateway.cases.deadlines.set(Due.ERASED, context, NOW)
+    gateway.contexts.deadlines.set(Due.ERASED, context, NOW)
     gateway.tick(3 * S)
     assert not gateway.done(RemoveClient)
     gateway.replicator.change(CLIENT, STATE.with_message_ids(initiator=10, responder=5))
@@ -174,7 +174,7 @@ def test_lost_response_to_a_liveness_check_needs_no_reinstallation(gateway):
     gateway.replicator.change(CLIENT, context.record.state.with_message_ids(initiator=10, responder=5))
     ids = context.watch_message_ids()
     ids.ignored, ids.request = 4, request(context.ike_sa, 4)
-    gateway.cases.deadlines.set(Due.ERASED, context, NOW)
+    gateway.contexts.deadlines.set(Due.ERASED, context, NOW)
     gateway.tick(S)
     [sent] = gateway.done(SendIke)
     response = open_message(sent.data, ike_keys_of(context.ike_sa))
@@ -200,7 +200,7 @@ def test_rekey_that_may_still_be_answered_is_suspended_later(gateway, asked_s, h
     context = gateway.own()
     gateway.quiet_clients.rekey_requested(context, NOW)
     charon_asks(gateway, context)
-    context.window.since_ns, context.whereabouts.heard_ns = NOW + asked_s * S, NOW + heard_s * S
+    context.window.since_ns, context.evidence.heard_ns = NOW + asked_s * S, NOW + heard_s * S
     gateway.tick(12 * S)
     assert not context.window.has_suspended
     gateway.tick(24 * S)
@@ -212,7 +212,7 @@ def test_rekey_that_may_still_be_answered_is_suspended_later(gateway, asked_s, h
     [
         lambda gateway: gateway.replicator.change(CLIENT, STATE),
         lambda gateway: gateway.replicator.change(CLIENT, state_of(2)),
-        lambda gateway: gateway.cases.disown(gateway.cases.ours(CLIENT)),
+        lambda gateway: gateway.contexts.disown(gateway.contexts.ours(CLIENT)),
     ],
     ids=["new keys", "new IKE_SA", "client has left"],
 )
@@ -222,14 +222,14 @@ def test_finished_rekey_is_no_longer_watched(gateway, change):
     gateway.quiet_clients.rekey_requested(context, NOW)
     change(gateway)
     gateway.tick(12 * S)
-    assert gateway.cases.deadlines.next_deadline_ns() is None
+    assert gateway.contexts.deadlines.next_deadline_ns() is None
 
 
 def test_idle_client_with_unknown_keys_is_asked_before_its_rekey(gateway):
     context = gateway.own(WITHOUT_KEYS)
     for after_s in (0, 2):
         gateway.quiet_clients.lacks_keys(context, NOW + after_s * S)
-    assert not gateway.cases.deadlines.has(Due.OWN_REKEY, context)
+    assert not gateway.contexts.deadlines.has(Due.OWN_REKEY, context)
     choose_for_a_move(context)
     gateway.tick(3 * S)
     assert not gateway.outbox.effects
@@ -248,7 +248,7 @@ def test_dead_peer_detection_is_put_off_only_once(gateway, has_suspended):
     context.window.has_suspended = has_suspended
     gateway.quiet_clients.lacks_keys(context, NOW)
     gateway.tick(3 * S)
-    assert gateway.cases.deadlines.has(Due.OWN_REKEY, context) != has_suspended
+    assert gateway.contexts.deadlines.has(Due.OWN_REKEY, context) != has_suspended
     assert not context.window.owes_rekey
     assert not gateway.outbox.effects
 

@@ -33,7 +33,7 @@ THEIRS = presumed(REPLICA)
 
 
 def correction(gateway, source=THEIRS.presumed):
-    is_refused = gateway.kept_records.stale_copies.refuse(REPLICA.gateway, CLIENT, THEIRS.epoch, source)
+    is_refused = gateway.stored_copies.stale_copies.refuse(REPLICA.gateway, CLIENT, THEIRS.epoch, source)
     message = gateway.sent(CorrectPresumption).get(REPLICA)
     assert is_refused == (message is not None)
     return message
@@ -41,7 +41,7 @@ def correction(gateway, source=THEIRS.presumed):
 
 def correct(gateway, newer, counter=3):
     message = CorrectPresumption(client=CLIENT, epoch=Epoch(counter, ME.boot), newer=newer)
-    gateway.kept_records.stale_copies.hear(REPLICA, message, now_ns=NOW)
+    gateway.stored_copies.stale_copies.hear(REPLICA, message, now_ns=NOW)
 
 
 def with_end(kind, last):
@@ -97,10 +97,10 @@ def test_certain_end_of_the_copied_session_is_a_correction(kind, last, is_stale)
 def test_former_owner_of_an_ended_session_gets_the_last_announcement():
     last = record_of(ME, 3)
     gateway = with_end(EndKind.DOUBTFUL, last)
-    assert gateway.kept_records.stale_copies.refuse_ended(record_of())
+    assert gateway.stored_copies.stale_copies.refuse_ended(record_of())
     assert gateway.sent(AnnounceOwnership)[OWNER].ownerships == (Ownership.of(last),)
     gateway.own()
-    assert not gateway.kept_records.stale_copies.refuse_ended(record_of())
+    assert not gateway.stored_copies.stale_copies.refuse_ended(record_of())
 
 
 @pytest.mark.parametrize(
@@ -115,7 +115,7 @@ def test_former_owner_of_an_ended_session_gets_the_last_announcement():
 def test_only_a_confirmed_record_takes_back_a_closed_session(kind, record, is_refused):
     gateway = with_end(kind, None if kind is EndKind.ORDERED else record_of())
     for _ in range(2):
-        assert gateway.kept_records.stale_copies.refuse_ended(record) == is_refused
+        assert gateway.stored_copies.stale_copies.refuse_ended(record) == is_refused
     assert (gateway.ended.get(CLIENT) is not None) == is_refused
 
 

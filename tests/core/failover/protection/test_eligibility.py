@@ -66,7 +66,7 @@ class Replica:
             replicas=(),
         )
         assert self.store.put(RecordCopy(record=record)) is None
-        self.fitness.kept([client])
+        self.fitness.copies_stored([client])
         return state
 
     def run(self):
@@ -137,12 +137,12 @@ def test_new_means_are_a_reason_to_look_again_and_the_owner_hears_of_it():
     replica.keep()
     asked, _ = replica.run()
     replica.answer(asked, MISSING)
-    replica.fitness.means_changed()
+    replica.fitness.capabilities_changed()
     assert replica.run() == ({}, {}), "an IKE daemon that has just started loads its connections first"
     replica.now_ns = replica.fitness.next_deadline_ns()
     replica.fitness.finish(now_ns=replica.now_ns)
     ((_, message),) = replica.outbox.messages
-    assert message.has_new_means
+    assert message.has_new_capabilities
     assert message.verdicts == ()
     replica.fitness.hear_acknowledgement(OWNER, message.number, now_ns=replica.now_ns)
     replica.outbox.messages.clear()
@@ -237,7 +237,7 @@ def test_clients_of_a_dead_gateway_that_can_be_taken_now_are_named_once():
     (client,) = asked = replica.run()[0]
     replica.answer(asked, MISSING)
     replica.peers.is_there = False
-    replica.fitness.means_changed()
+    replica.fitness.capabilities_changed()
     assert replica.run() == ({}, {})
     replica.now_ns = replica.fitness.next_deadline_ns()
     replica.answer(replica.run()[0])

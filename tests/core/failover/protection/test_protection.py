@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from gossipsa.backends.strongswan.importing.suitability import plugin_obstacle
-from gossipsa.cli.inspect.clients import _movable
+from gossipsa.cli.inspect.clients import _protected
 from gossipsa.core.failover.state.redirect import with_endpoints
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import ActivateClient, CheckClients, RekeyUnknownChildren, SendIke
@@ -177,7 +177,7 @@ def test_a_record_that_differs_from_the_sas_does_not_protect(pair, word):
 def test_only_strongswan_is_known_to_follow_a_redirect(pair, extensions, shown):
     pair.connect(extensions=extensions)
     (client,) = pair.cores.cores[OWNER].status(now_ns=pair.cores.now_ns).clients
-    assert (client.movable, _movable(client)) == (True, shown)
+    assert (client.movable, _protected(client)) == (True, shown)
 
 
 def test_an_idle_client_with_unknown_keys_gets_a_request_of_gossipsa_and_no_rekey(pair):

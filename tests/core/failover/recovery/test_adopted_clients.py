@@ -31,7 +31,7 @@ def test_silent_client_is_yielded_to_a_rival_with_the_same_ike_sa_and_not_asked(
     rival = msgspec.structs.replace(RIVAL, connection=connection, is_same=True)
     assert not owner.meet(SPOKE_NS, rival)
     owner.deadlines.tick(now_ns=SPOKE_NS + PATIENCE_NS + FRESH_NS)
-    assert owner.case.whereabouts.to_ask is None
+    assert owner.context.evidence.to_ask is None
     assert CLIENT not in owner.replicator
 
 
@@ -47,10 +47,10 @@ def test_client_is_heard_by_child_sas_that_it_made_and_not_by_those_it_was_asked
         standing_by=StandingBy(),
         lifetimes=Lifetimes(shared, ages=owner.rekeys.keys.dates, ids=owner.used_message_ids),
         eligibility=Eligibility(shared),
-        open_doors=NatPinholes(
+        pinholes=NatPinholes(
             store=shared.store,
             replicator=owner.replicator,
-            addresses=shared.told_addresses,
+            addresses=shared.advertised_addresses,
             outbox=owner.outbox,
         ),
     )
@@ -63,18 +63,18 @@ def test_client_is_heard_by_child_sas_that_it_made_and_not_by_those_it_was_asked
     )
     client, state = ClientId(bytes([2]) * 16), make_client_state(Random(2), message_id_initiator=asked)
     own.changed(client, msgspec.structs.replace(state, children=()), now_ns=SPOKE_NS)
-    whereabouts = owner.cases.ours(client).whereabouts
-    assert whereabouts.heard_ns is None
+    evidence = owner.contexts.ours(client).evidence
+    assert evidence.heard_ns is None
     own.changed(client, state, now_ns=SPOKE_NS)
-    assert (whereabouts.heard_ns == SPOKE_NS) == is_heard
+    assert (evidence.heard_ns == SPOKE_NS) == is_heard
 
 
 @pytest.mark.parametrize("is_same", [False, True])
 def test_announcement_alone_shows_that_another_gateway_has_found_the_same_ike_sa(is_same):
     owner = Owner()
-    record = owner.case.record
+    record = owner.context.record
     state = record.state if is_same else make_client_state(Random(2))
     found = msgspec.structs.replace(record, client=ClientId(bytes([2]) * 16), owner="z", state=state)
     told = Ownership.under_another_id(RecordVersion.of(record), found)
     connections = Connections(owner.shared, takeovers=None, conflicts=owner.conflicts)
-    assert connections.is_same(owner.case, told) is is_same
+    assert connections.is_same(owner.context, told) is is_same

@@ -179,10 +179,10 @@ def test_client_that_obeyed_another_gateway_since_is_not_adopted(records: list[C
     anew = Anew()
     left, stayed = records[:2]
     anew.get_back([left, stayed])
-    taker = next(iter(anew.others.values())).holder
-    obeyed = SentRequest(spis=left.state.ike_sa.spis, message_id=7)
-    taken = left.succeeded_by(taker.gateway, Epoch(2, taker.boot))
-    anew.say(anew.others[taker.gateway], put(msgspec.structs.replace(taken, last_redirect=obeyed)))
+    standby = next(iter(anew.others.values())).instance
+    last_confirmed = SentRequest(spis=left.state.ike_sa.spis, message_id=7)
+    taken = left.succeeded_by(standby.gateway, Epoch(2, standby.boot))
+    anew.say(anew.others[standby.gateway], put(msgspec.structs.replace(taken, last_redirect=last_confirmed)))
     anew.steps.clear()
     anew.feed(ClientsAdopted(clients=(left.client, stayed.client), absent=(), counters=()))
     assert list(anew.owned()) == [stayed.client.hex()]
@@ -191,10 +191,10 @@ def test_client_that_obeyed_another_gateway_since_is_not_adopted(records: list[C
 
 
 def test_claim_of_a_client_before_its_turn_meets_its_owner(anew: Anew, records: list[ClientRecord]) -> None:
-    taker = next(iter(anew.others.values()))
-    claimed = ClientClaim(client=records[-1].client, epoch=Epoch(1, taker.boot), ceilings=())
+    standby = next(iter(anew.others.values()))
+    claimed = ClientClaim(client=records[-1].client, epoch=Epoch(1, standby.boot), ceilings=())
     anew.steps.clear()
-    anew.say(taker, Claim(owner=OWN, claims=(claimed,)))
+    anew.say(standby, Claim(owner=OWN, claims=(claimed,)))
     assert sum(anew.settled()) == 1
     assert records[-1].client.hex() in anew.owned()
 
@@ -202,9 +202,9 @@ def test_claim_of_a_client_before_its_turn_meets_its_owner(anew: Anew, records: 
 def test_client_that_somebody_else_owns_is_given_up_before_its_turn(
     anew: Anew, records: list[ClientRecord]
 ) -> None:
-    taker = next(iter(anew.others.values()))
-    ownership = Ownership(client=records[-1].client, owner=taker.name, epoch=Epoch(9, taker.boot))
-    anew.say(taker, AnnounceOwnership(ownerships=(ownership,)))
+    standby = next(iter(anew.others.values()))
+    ownership = Ownership(client=records[-1].client, owner=standby.name, epoch=Epoch(9, standby.boot))
+    anew.say(standby, AnnounceOwnership(ownerships=(ownership,)))
     anew.pass_time(SECOND)
     assert set(anew.owned()) == {record.client.hex() for record in records[:-1]}
 

@@ -7,7 +7,7 @@ from ipaddress import IPv4Address
 import msgspec
 import pytest
 
-from gossipsa.core.failover.recovery.adoption import FOUND_WITHIN_NS
+from gossipsa.core.failover.recovery.adoption import ADOPTED_WITHIN_NS
 from gossipsa.core.model.effects import KeepAddresses
 from gossipsa.core.model.inputs import ClientChanged, ClientsAdopted
 from gossipsa.identifiers import GatewayName
@@ -47,4 +47,4 @@ def test_home_reserves_the_address_of_a_client_found_without_a_record(address_co
 
 
 def test_client_that_connects_later_with_a_static_address_is_at_home() -> None:
-    assert _reserved_at_north(reported_after_ns=FOUND_WITHIN_NS) == set()
+    assert _reserved_at_north(reported_after_ns=ADOPTED_WITHIN_NS) == set()

@@ -38,9 +38,9 @@ LATER = (RecordVersion.of(record_of(REPLICA, 3)),)
 SPI = OURS.keys[0].outbound_spi
 
 
-def handed_over(by="", record=OURS):
+def switched_over(by="", record=OURS):
     gateway = OneGateway(by)
-    gateway.departures.handed_over(record, Rival(REPLICA.gateway, LATER[0].epoch), NOW)
+    gateway.departures.switched_over(record, Rival(REPLICA.gateway, LATER[0].epoch), NOW)
     return gateway
 
 
@@ -64,7 +64,7 @@ def answer(gateway, sender, *, imported=(), unknown=()):
 
 
 def test_drain_waits_until_the_successor_has_imported_the_client():
-    gateway = handed_over()
+    gateway = switched_over()
     assert not review(gateway, 0.05)
     assert review(gateway, 0.1) == {REPLICA: AskImports(versions=ASKED)}
     assert not review(gateway, 0.15)
@@ -95,7 +95,7 @@ def test_only_the_successor_itself_can_say_that_the_session_is_over():
 def test_only_a_later_owners_announcement_ends_a_release(counter, is_released):
     gateway = released()
     announcement = AnnounceOwnership(ownerships=(Ownership.of(record_of(SPARE, counter)),))
-    gateway.kept_records.hear_announcement(SPARE, announcement, now_ns=NOW)
+    gateway.stored_copies.hear_announcement(SPARE, announcement, now_ns=NOW)
     assert gateway.replicator.is_released(CLIENT) == is_released
 
 
@@ -108,7 +108,7 @@ def test_earlier_owner_is_no_successor():
 
 
 def test_record_is_kept_for_a_limited_time():
-    gateway = handed_over()
+    gateway = switched_over()
     assert review(gateway)
     assert gateway.departures.has_unconfirmed()
     review(gateway, 3_599)
@@ -118,7 +118,7 @@ def test_record_is_kept_for_a_limited_time():
 
 
 def test_departure_ends_when_the_client_is_back():
-    gateway = handed_over()
+    gateway = switched_over()
     gateway.own()
     assert not gateway.departures.has_unconfirmed()
     review(gateway)
@@ -127,7 +127,7 @@ def test_departure_ends_when_the_client_is_back():
 
 @pytest.mark.parametrize("lose", [KnownMembers.fail, KnownMembers.restart])
 def test_record_of_a_lost_successor_returns_with_the_last_counters(lose):
-    gateway = handed_over(record=replace(OURS, replicas=(OWNER,)))
+    gateway = switched_over(record=replace(OURS, replicas=(OWNER,)))
     counters = (SaCounters(outbound_spi=SPI, inbound_spi=STATE.children[0].inbound_spi, sent=5, received=7),)
     for client in (CLIENT, OTHER):
         gateway.departures.removed(client, counters)
@@ -140,14 +140,14 @@ def test_record_of_a_lost_successor_returns_with_the_last_counters(lose):
 
 
 def test_suspected_successor_keeps_the_client():
-    gateway = handed_over()
+    gateway = switched_over()
     gateway.peers.states[REPLICA.gateway] = MemberState.SUSPECT
     assert list(review(gateway)) == [REPLICA]
 
 
 def test_client_does_not_return_before_its_old_sas_are_removed():
-    gateway = handed_over()
-    installed = gateway.cases.open(CLIENT).installed
+    gateway = switched_over()
+    installed = gateway.contexts.open(CLIENT).installed
     installed.successor = Rival(REPLICA.gateway, LATER[0].epoch)
     gateway.peers.fail(REPLICA)
     review(gateway)
@@ -158,7 +158,7 @@ def test_client_does_not_return_before_its_old_sas_are_removed():
 
 
 def test_copy_from_a_lost_successor_is_not_treated_as_our_own():
-    gateway, theirs = handed_over("lan"), record_of(REPLICA, 3)
+    gateway, theirs = switched_over("lan"), record_of(REPLICA, 3)
     gateway.lose_address()
     gateway.keep(theirs)
     gateway.peers.fail(REPLICA)
@@ -179,7 +179,7 @@ def test_copy_from_a_lost_successor_is_not_treated_as_our_own():
     ],
 )
 def test_last_standby_hurries_unless_the_successor_may_recover_the_client(by, lose, after_s, waits):
-    gateway = handed_over(by, replace(OURS, replicas=(REPLICA,)))
+    gateway = switched_over(by, replace(OURS, replicas=(REPLICA,)))
     lose(gateway.peers, REPLICA)
     review(gateway)
     gateway.tick(after_s * S)
@@ -241,8 +241,8 @@ def test_holder_without_a_record_gets_it_with_higher_numbers_and_then_the_releas
 
 def test_every_departure_gets_its_turn(monkeypatch):
     monkeypatch.setattr("gossipsa.core.failover.recovery.departures._REVIEWED_AT_ONCE", 1)
-    gateway = handed_over()
-    gateway.departures.handed_over(
+    gateway = switched_over()
+    gateway.departures.switched_over(
         replace(OURS, client=OTHER), Rival(SPARE.gateway, Epoch(3, SPARE.boot)), NOW
     )
     assert [list(review(gateway, after_s)) for after_s in (0.1, 1, 6, 6.5)] == [[], [REPLICA], [SPARE], []]

@@ -93,7 +93,7 @@ def test_client_is_unknown_only_if_no_record_can_turn_up(change):
 def test_move_of_an_address_is_unfinished_while_a_copy_waits():
     gateway = settled()
     gateway.keep(record_of())
-    assert gateway.cases.is_lacking(CLIENT)
+    assert gateway.contexts.is_lacking(CLIENT)
     assert [gateway.moving_clients.lacks_any(each, OWNER.gateway) for each in (ADDRESS, ADDRESS + 1)] == [
         True,
         False,
@@ -140,7 +140,7 @@ def test_without_replication_the_owner_takes_the_client_again():
     fail(gateway, gateway.own())
     gateway.imports.review(now_ns=NOW)
     gateway.adoption.tick(now_ns=NOW)
-    assert gateway.cases.is_being_taken(CLIENT)
+    assert gateway.contexts.is_being_taken(CLIENT)
 
 
 def test_refusal_is_remembered_until_an_import_succeeds():
@@ -148,10 +148,10 @@ def test_refusal_is_remembered_until_an_import_succeeds():
     context = gateway.own()
     fail(gateway, context)
     gateway.imports.removed(CLIENT)
-    assert CLIENT in gateway.cases.refused_imports
+    assert CLIENT in gateway.contexts.refused_imports
     assert not gateway.imports.is_failing(context)
     gateway.imports.imported(CLIENT)
-    assert CLIENT not in gateway.cases.refused_imports
+    assert CLIENT not in gateway.contexts.refused_imports
 
 
 @pytest.mark.parametrize("obstacle", ["", "too early", "copy in flight", "no charon"])
@@ -233,4 +233,4 @@ def test_oldest_refusal_is_forgotten_first(monkeypatch):
     gateway = settled()
     for record in (record_of(ME), record_of(ME, client=OTHER, state=state_of(2))):
         fail(gateway, gateway.own(record))
-    assert [each in gateway.cases.refused_imports for each in (CLIENT, OTHER)] == [False, True]
+    assert [each in gateway.contexts.refused_imports for each in (CLIENT, OTHER)] == [False, True]

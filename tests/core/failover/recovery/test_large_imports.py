@@ -81,6 +81,6 @@ def test_a_liveness_check_waits_for_the_traffic_of_many_clients_and_then_goes_fi
     *_, (client, state) = mesh.states.items()
     mesh.give(holder, liveness_check(state.ike_sa))
     mesh.wait(0.5)
-    assert not mesh.cores[holder]._clients._parts.cases.single_takeover(client)
+    assert not mesh.cores[holder]._clients._parts.contexts.single_takeover(client)
     mesh.wait(1)
     assert mesh.named_in(ActivateClient) == [client]

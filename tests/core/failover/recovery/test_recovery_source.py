@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from gossipsa.core.mesh.mesh_message import Gossip, MeshMessage
-from gossipsa.core.model.replication_messages import RecallRecords, ReturnRecords
+from gossipsa.core.model.replication_messages import RequestRecords, ReturnRecords
 from gossipsa.core.model.shards import SHARD_COUNT
 from gossipsa.core.replication.recovery_requester import RETURNED_UNASKED_MIN
 from gossipsa.core.swim.messages import MemberState, StateReply
@@ -36,7 +36,7 @@ def rig_with_records(*, others: tuple[GatewayName, ...] = OTHERS) -> tuple[Rig, 
     rig.others[NAME] = owner
     rig.join()
     for start in range(0, CLIENTS, 50):
-        rig.say(owner, put(*(make_record(owner.holder, number) for number in range(start, start + 50))))
+        rig.say(owner, put(*(make_record(owner.instance, number) for number in range(start, start + 50))))
     return rig, owner
 
 
@@ -63,7 +63,7 @@ def test_records_come_back_part_by_part_each_once() -> None:
     clients = []
     shard, questions = 0, 0
     while shard != SHARD_COUNT:
-        rig.say(owner, RecallRecords(shard=shard))
+        rig.say(owner, RequestRecords(shard=shard))
         questions += 1
         answer, following = take_part(owner)
         assert following > shard
@@ -79,7 +79,7 @@ def test_in_a_large_mesh_the_first_part_comes_unasked_and_the_others_as_they_are
     clients, shard = take_part(owner)
     assert 0 < shard < SHARD_COUNT
     while shard != SHARD_COUNT:
-        rig.say(owner, RecallRecords(shard=shard))
+        rig.say(owner, RequestRecords(shard=shard))
         answer, shard = take_part(owner)
         clients += answer
     assert sorted(clients) == [client_of(number) for number in range(CLIENTS)]
@@ -87,7 +87,7 @@ def test_in_a_large_mesh_the_first_part_comes_unasked_and_the_others_as_they_are
 
 def test_gateway_that_was_only_taken_for_dead_gets_nothing_that_it_has() -> None:
     rig, owner = rig_with_records()
-    rig.say(owner, RecallRecords())
+    rig.say(owner, RequestRecords())
     assert owner.returned == [ReturnRecords(records=(), last=True, following=SHARD_COUNT)]
 
 

@@ -44,6 +44,6 @@ class Owner(OneGateway):
     def read(self, event):
         """Let a second pass, and return the alarms that begin or end with this reading."""
         self.now_ns += S
-        self.context.whereabouts.heard_ns = self.now_ns
+        self.context.evidence.heard_ns = self.now_ns
         self.unserved_clients.observed(event, now_ns=self.now_ns)
         return [(each.event, each.detail) for each in self.done(Report) if "served" in each.event]

@@ -14,7 +14,7 @@ WINDOWS_BEHIND_NAT = state_of(extensions=1 << 6, conditions=0b0101)
 
 
 def repair(owner, symptom, *, is_first=True):
-    owner.context.whereabouts.heard_ns = NOW
+    owner.context.evidence.heard_ns = NOW
     started = owner.unserved_clients._repairs.start(
         owner.context, Evidence(symptom, CHILD), is_first=is_first, now_ns=NOW
     )

@@ -38,7 +38,7 @@ def test_client_of_an_address_that_has_left_raises_no_alarm():
 
 def test_nothing_is_repaired_while_another_gateway_claims_the_address():
     owner = Owner()
-    owner.hear_holder(owner.peers.holder("s"))
+    owner.hear_holder(owner.peers.instance("s"))
     assert alarms(owner, 7)
     assert not owner.outbox.effects
 

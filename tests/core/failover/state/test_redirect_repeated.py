@@ -62,7 +62,7 @@ def test_new_drain_at_once_retries_a_client_whose_move_has_just_failed():
     cuts = faults.partition(["c1"], ["g2"])
     faults.drain("g1")
     run_until(cluster, lambda: "client-kept" in cluster.statuses()["g1"].counts)
-    faults.mend(cuts)
+    faults.repair(cuts)
     faults.undrain("g1")
     faults.drain("g1")
     cluster.run_for(SECOND_NS)

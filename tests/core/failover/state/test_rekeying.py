@@ -21,7 +21,7 @@ TIMERS = {Need.TIMER, Need.TIMER_AFTER_MOVE}
 
 def owner(state=STATE):
     shared = make_shared(GatewayInstance("a", b"a" * 16), peers=AllLive())
-    return shared, shared.cases.create(CLIENT, state)
+    return shared, shared.contexts.create(CLIENT, state)
 
 
 def fall_asleep(_, context):
@@ -37,7 +37,7 @@ CASES = {
         {*TIMERS, Need.EXPIRY},
     ),
     Obstacle.CONTESTED: (
-        lambda _, context: context.whereabouts.contest_with(Rival("b", context.record.epoch), 0),
+        lambda _, context: context.evidence.contest_with(Rival("b", context.record.epoch), 0),
         {*TIMERS, Need.REVOKED, Need.EXTRA},
     ),
     Obstacle.UNCONFIRMED: (
@@ -46,7 +46,7 @@ CASES = {
     ),
     Obstacle.ASLEEP: (fall_asleep, {Need.BLOCKED, Need.EXTRA}),
     Obstacle.ASKING: (
-        lambda _, context: setattr(context.whereabouts, "asked_ns", 99 * S),
+        lambda _, context: setattr(context.evidence, "asked_ns", 99 * S),
         {Need.TIMER_AFTER_MOVE, Need.EXTRA},
     ),
 }
@@ -66,7 +66,7 @@ def test_client_that_never_pauses_is_rekeyed_after_eight_seconds():
     shared, context = owner()
     for now_s in range(100, 109):
         assert not shared.outbox.effects
-        context.whereabouts.asked_ns = now_s * S
+        context.evidence.asked_ns = now_s * S
         Rekeying(shared).children(context, [SPI], Need.EXTRA, now_ns=now_s * S)
     assert shared.outbox.effects
 

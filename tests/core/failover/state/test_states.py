@@ -14,7 +14,7 @@ from gossipsa.core.failover.state.states import (
     State,
 )
 
-ENDS = {State.OURS, State.KEPT}
+ENDS = {State.OURS, State.REPLICA}
 
 
 def ways_into(wanted: State) -> set[tuple[State, Event]]:
@@ -70,7 +70,7 @@ def test_nothing_is_installed_without_a_claim_that_was_won_or_the_owners_consent
 
 def test_what_was_installed_is_removed_before_a_takeover_is_over() -> None:
     for state in (State.INSTALLING, State.REDIRECTING, State.ACTIVATING):
-        assert State.KEPT not in TRANSITIONS[state].values()
+        assert State.REPLICA not in TRANSITIONS[state].values()
 
 
 def test_an_owner_that_lives_does_not_stop_a_redirect_that_was_sent() -> None:
@@ -89,7 +89,7 @@ def test_a_client_is_given_up_only_to_a_target_that_was_asked() -> None:
 
 
 def test_a_client_that_was_taken_never_stays() -> None:
-    assert set(TRANSITIONS[State.LEAVING].values()) == {State.KEPT}
+    assert set(TRANSITIONS[State.LEAVING].values()) == {State.REPLICA}
 
 
 def test_a_client_that_the_target_may_have_told_is_told_to_stay() -> None:

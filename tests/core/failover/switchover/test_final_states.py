@@ -80,7 +80,7 @@ def test_client_that_was_heard_elsewhere_is_in_doubt():
 
 def test_dropped_packets_are_a_doubt():
     owner = stopped()
-    owner.context.whereabouts.dropped_ns = NOW
+    owner.context.evidence.dropped_ns = NOW
     assert "dropped" in statement(owner).doubt
 
 

@@ -13,7 +13,7 @@ CLIENTS = 2 * LOOKED_AT_AT_ONCE + 10
 
 
 class Present(AllLive):
-    def holder(self, name: GatewayName) -> GatewayInstance | None:
+    def instance(self, name: GatewayName) -> GatewayInstance | None:
         return next(holder for holder in (B, C) if holder.gateway == name)
 
 
@@ -36,14 +36,14 @@ class OnlyLast:
 
 
 def test_clients_that_can_be_moved_are_found_behind_many_that_cannot() -> None:
-    handovers, peers = OnlyLast(), Present()
+    switchovers, peers = OnlyLast(), Present()
     shared = make_shared(OWNER, peers=peers, replicator=settled(*range(CLIENTS)).owner)
-    moves = PlannedMoves(shared, handovers=handovers, last_resort=None, departures=None)
+    moves = PlannedMoves(shared, switchovers=switchovers, last_resort=None, departures=None)
     moves.drain(draining=True, now_ns=0)
     for _ in range(3):
-        asked = handovers.asked
+        asked = switchovers.asked
         now_ns = moves.next_deadline_ns()
         assert now_ns is not None
         moves.tick(now_ns=now_ns)
-        assert handovers.asked - asked <= LOOKED_AT_AT_ONCE
-    assert handovers.begun == [client_id(number) for number in range(CLIENTS - 10, CLIENTS)]
+        assert switchovers.asked - asked <= LOOKED_AT_AT_ONCE
+    assert switchovers.begun == [client_id(number) for number in range(CLIENTS - 10, CLIENTS)]

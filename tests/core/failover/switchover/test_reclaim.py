@@ -17,7 +17,7 @@ def test_packets_from_before_the_redirect_do_not_count(readings_s, is_reclaimed)
     ((client, state),) = mesh.states.items()
     (child,) = state.children
     reclaim = mesh.cores[OWNER]._clients._parts.reclaim
-    reclaim.left_to_us(client, reclaim._peers.holder("b"), now_ns=mesh.now_ns)
+    reclaim.left_to_us(client, reclaim._peers.instance("b"), now_ns=mesh.now_ns)
     for received, after_s in enumerate(readings_s, 1):
         mesh.wait(after_s)
         spis = {"inbound_spi": child.inbound_spi, "outbound_spi": child.outbound_spi}

@@ -8,7 +8,7 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.failover.ends.delete_requests import Farewells
+from gossipsa.core.failover.ends.delete_requests import DeleteRequests
 from gossipsa.core.failover.ends.ended_sessions import EndedSessions
 from gossipsa.core.failover.keys.lane_sharing import LaneSharing
 from gossipsa.core.failover.ownership.conflict import PATIENCE_NS
@@ -20,7 +20,7 @@ from gossipsa.core.failover.state.redirect import Redirect
 from gossipsa.core.failover.state.states import Event, State
 from gossipsa.core.failover.switchover.freezes import Readiness
 from gossipsa.core.failover.switchover.reclaim import Reclaim
-from gossipsa.core.failover.switchover.switchovers import Handovers
+from gossipsa.core.failover.switchover.switchovers import Switchovers
 from gossipsa.core.failover.takeover.installing import message_ids_for
 from gossipsa.core.model.effects import ActivateClient, RemoveClient, SendIke
 from gossipsa.core.model.failover_messages import (
@@ -75,18 +75,18 @@ class Move:
         self.outbox = self.owner.outbox
         self.raised: list[Epoch] = []
         self.now_ns = SPOKE_NS
-        self.case = self.owner.case
+        self.context = self.owner.context
         shared = msgspec.structs.replace(self.owner.shared, peers=peers or AllLive())
         parts = {"conflicts": self.owner.conflicts, "used_message_ids": self.owner.used_message_ids}
-        self.calls_back = Reclaim(shared, ceilings=self, **parts)
+        self.reclaim = Reclaim(shared, ceilings=self, **parts)
         departures = Departures(shared, takeovers=None, lanes=LaneSharing(shared, rekeys=self.owner.rekeys))
         ends = EndedSessions(
-            shared, takeovers=None, conflicts=self.owner.conflicts, farewells=Farewells(shared)
+            shared, takeovers=None, conflicts=self.owner.conflicts, delete_requests=DeleteRequests(shared)
         )
-        self.handovers = Handovers(
+        self.switchovers = Switchovers(
             shared,
             removals=self.owner.removals,
-            calls_back=self.calls_back,
+            reclaim=self.reclaim,
             freezes=self.freezes,
             departures=departures,
             ended_sessions=ends,
@@ -96,8 +96,8 @@ class Move:
         self.replicator.place(((TARGET,),) * SHARD_COUNT, alive=(TARGET,))
         self.acknowledge()
         self.activations = 0
-        self.handovers.begin(CLIENT, TARGET, now_ns=self.now_ns)
-        self.handovers.finish(now_ns=self.now_ns)
+        self.switchovers.begin(CLIENT, TARGET, now_ns=self.now_ns)
+        self.switchovers.finish(now_ns=self.now_ns)
         self.began = tuple(self.outbox.effects)
         self.outbox.effects.clear()
 
@@ -107,17 +107,17 @@ class Move:
         version = RecordVersion.of(self.owner.owned().record)
         self.replicator.hear_acknowledgement(TARGET, AcknowledgeRecords(versions=(version,)), now_ns=0)
 
-    def go_above_target(self, case: ClientContext, *, now_ns: int) -> None:
+    def go_above_target(self, context: ClientContext, *, now_ns: int) -> None:
         """In place of `RaisedCeilings`."""
         assert now_ns == self.now_ns
-        self.raised.append(case.record.epoch)
+        self.raised.append(context.record.epoch)
 
     @property
     def is_moving(self) -> bool:
-        return self.case.in_move is not None
+        return self.context.in_move is not None
 
     def sent(self) -> list[object]:
-        self.handovers.finish(now_ns=self.now_ns)
+        self.switchovers.finish(now_ns=self.now_ns)
         self.owner.shared.notices.send()
         messages, self.outbox.messages = self.outbox.messages, []
         assert {to for to, _ in messages} <= {OTHER}
@@ -138,20 +138,20 @@ class Move:
             next_message_id=message_id,
             remote=remote,
         )
-        self.handovers.hear_answers(sender, AnswerOffers(answers=(answer,)), now_ns=self.now_ns)
+        self.switchovers.hear_answers(sender, AnswerOffers(answers=(answer,)), now_ns=self.now_ns)
 
     def taken(self, rival: Rival | None = None) -> bool:
         rival = rival or Rival(OTHER, Epoch(2, TARGET.boot))
-        return self.owner.conflicts.meet(self.case, rival, now_ns=self.now_ns)
+        return self.owner.conflicts.meet(self.context, rival, now_ns=self.now_ns)
 
     def next_deadline_ns(self) -> int | None:
         return earliest(
-            self.owner.deadlines.next_deadline_ns(), self.calls_back.next_deadline_ns(now_ns=self.now_ns)
+            self.owner.deadlines.next_deadline_ns(), self.reclaim.next_deadline_ns(now_ns=self.now_ns)
         )
 
     def tick(self) -> None:
         self.owner.deadlines.tick(now_ns=self.now_ns)
-        self.calls_back.tick(now_ns=self.now_ns)
+        self.reclaim.tick(now_ns=self.now_ns)
 
     def pass_time(self) -> None:
         self.redirects()
@@ -162,8 +162,8 @@ class Move:
 
     def receive(self, answer: bytes) -> None:
         used = self.owner.used_message_ids
-        assert not used.ike_received(self.case, peek_header(answer), answer, now_ns=self.now_ns)
-        self.calls_back.ike_received(self.case, answer, now_ns=self.now_ns)
+        assert not used.ike_received(self.context, peek_header(answer), answer, now_ns=self.now_ns)
+        self.reclaim.ike_received(self.context, answer, now_ns=self.now_ns)
 
     def removals(self) -> list[RemoveClient]:
         return [effect for effect in self.outbox.effects if isinstance(effect, RemoveClient)]
@@ -175,7 +175,7 @@ class Move:
             self.activations = len(activations)
             since = self.outbox.effects[self.outbox.effects.index(activations[-1]) :]
             assert not any(isinstance(effect, SendIke) for effect in since)
-            self.owner.used_message_ids.skipped(self.case, is_applied=True, now_ns=self.now_ns)
+            self.owner.used_message_ids.skipped(self.context, is_applied=True, now_ns=self.now_ns)
         sent = [effect.data for effect in self.outbox.effects if isinstance(effect, SendIke)]
         assert not sent or activations[-1].message_id_initiator > max(
             decode_header(data).message_id for data in sent
@@ -228,13 +228,13 @@ def test_the_owners_sas_stay_until_the_target_serves(move: Move) -> None:
     move.hear(OfferOutcome.ACCEPTED)
     assert move.taken()
     assert move.removals() == []
-    assert move.case.is_leaving
-    assert len(move.handovers) == 1
+    assert move.context.is_leaving
+    assert len(move.switchovers) == 1
     move.hear(OfferOutcome.SERVING)
     assert len(move.removals()) == 1
-    assert len(move.handovers) == 1
+    assert len(move.switchovers) == 1
     move.owner.removals.removed(CLIENT, ())
-    assert len(move.handovers) == 0
+    assert len(move.switchovers) == 0
 
 
 def test_a_target_that_serves_before_it_says_that_it_owns_the_client_is_not_awaited(move: Move) -> None:
@@ -246,7 +246,7 @@ def test_a_target_that_serves_before_it_says_that_it_owns_the_client_is_not_awai
     assert move.taken()
     assert len(move.removals()) == 1
     move.owner.removals.removed(CLIENT, ())
-    assert len(move.handovers) == 0
+    assert len(move.switchovers) == 0
 
 
 def test_a_target_that_never_says_that_it_serves_is_not_awaited_for_long(move: Move) -> None:
@@ -261,7 +261,7 @@ def test_a_target_that_never_says_that_it_serves_is_not_awaited_for_long(move: M
 def test_a_client_whose_target_dies_while_it_leaves_is_removed_at_once(move: Move) -> None:
     """We may have to take it over next: our old SAs must not be in the way."""
     assert move.taken()
-    move.handovers.gateway_lost(OTHER, now_ns=move.now_ns)
+    move.switchovers.gateway_lost(OTHER, now_ns=move.now_ns)
     assert len(move.removals()) == 1
 
 
@@ -284,14 +284,14 @@ def test_nobody_else_has_the_consent(move: Move, rival: Rival) -> None:
 def test_a_refusal_leaves_everything_as_it_was(move: Move) -> None:
     move.hear(OfferOutcome.REFUSED)
     assert move.redirects() == []
-    assert len(move.handovers) == 0
-    assert not move.handovers.may_try(CLIENT, now_ns=move.now_ns)
-    assert move.handovers.may_try(CLIENT, now_ns=move.now_ns + SETTINGS.hold_retry_ns)
+    assert len(move.switchovers) == 0
+    assert not move.switchovers.may_try(CLIENT, now_ns=move.now_ns)
+    assert move.switchovers.may_try(CLIENT, now_ns=move.now_ns + SETTINGS.hold_retry_ns)
 
 
 def test_an_answer_of_another_boot_counts_for_nothing(move: Move) -> None:
     move.hear(OfferOutcome.REFUSED, sender=GatewayInstance(OTHER, BootId(bytes([8]) * 16)))
-    assert len(move.handovers) == 1
+    assert len(move.switchovers) == 1
 
 
 @pytest.mark.parametrize("used_up", [-1, 0, 1, 2, 3])
@@ -313,7 +313,7 @@ def test_a_client_whose_target_died_is_told_to_stay_whatever_message_id_it_expec
         assert by_target is not None
         assert client.hear(by_target[0][0]) is not None
     move.hear(OfferOutcome.ACCEPTED)
-    move.handovers.gateway_lost(OTHER, now_ns=move.now_ns)
+    move.switchovers.gateway_lost(OTHER, now_ns=move.now_ns)
     seen = 0
     while move.is_moving:
         for data in move.redirects()[seen:]:
@@ -330,7 +330,7 @@ def test_a_client_whose_target_died_is_told_to_stay_whatever_message_id_it_expec
     for data in move.redirects()[seen:]:
         answer = client.hear(data)
         if answer is not None:
-            used.ike_received(move.case, peek_header(answer), answer, now_ns=move.now_ns)
+            used.ike_received(move.context, peek_header(answer), answer, now_ns=move.now_ns)
     assert client.expects == owned.record.state.ike_sa.message_id_initiator
     assert move.next_deadline_ns() is None
     assert move.now_ns - SPOKE_NS < 6 * SECOND
@@ -342,7 +342,7 @@ def test_reclaim_reaches_the_message_id_that_the_target_reports(move: Move) -> N
     client = Client(state, expects=expected)
     move.hear(OfferOutcome.GAVE_UP, message_id=expected)
     answer = next(filter(None, map(client.hear, move.redirects())))
-    move.calls_back.ike_received(move.case, answer, now_ns=move.now_ns)
+    move.reclaim.ike_received(move.context, answer, now_ns=move.now_ns)
     assert "client-kept" in move.owner.reported()
 
 
@@ -361,7 +361,7 @@ def test_a_client_that_answers_nobody_stays_and_is_not_tried_again_at_once(move:
     assert CLIENT in move.owner.replicator
     # Three IDs below the record's, five for the reclaim, and one leap of eight.
     assert len(set(move.redirects())) == 16
-    assert not move.handovers.may_try(CLIENT, now_ns=move.now_ns)
+    assert not move.switchovers.may_try(CLIENT, now_ns=move.now_ns)
 
 
 def test_a_client_that_was_called_back_in_vain_is_called_again_as_before(move: Move) -> None:
@@ -372,8 +372,8 @@ def test_a_client_that_was_called_back_in_vain_is_called_again_as_before(move: M
         move.pass_time()
     unheard = move.redirects()
     move.acknowledge()
-    move.handovers.begin(CLIENT, TARGET, now_ns=move.now_ns)
-    move.handovers.finish(now_ns=move.now_ns)
+    move.switchovers.begin(CLIENT, TARGET, now_ns=move.now_ns)
+    move.switchovers.finish(now_ns=move.now_ns)
     move.hear(OfferOutcome.GAVE_UP)
     heard = 0
     while move.is_moving:
@@ -382,23 +382,23 @@ def test_a_client_that_was_called_back_in_vain_is_called_again_as_before(move: M
             heard += 1
             if (answer := client.hear(data)) is not None:
                 assert data in unheard
-                move.calls_back.ike_received(move.case, answer, now_ns=move.now_ns)
+                move.reclaim.ike_received(move.context, answer, now_ns=move.now_ns)
     assert move.owner.owned().record.epoch.counter > 1
 
 
 def test_only_what_has_not_begun_can_be_cancelled(move: Move) -> None:
-    move.handovers.cancel_waiting(now_ns=move.now_ns)
+    move.switchovers.cancel_waiting(now_ns=move.now_ns)
     assert move.is_moving
     waiting = Move()
     waiting.hear(OfferOutcome.REFUSED)
-    waiting.handovers.begin(CLIENT, TARGET, now_ns=waiting.now_ns)
-    waiting.handovers.cancel_waiting(now_ns=waiting.now_ns)
+    waiting.switchovers.begin(CLIENT, TARGET, now_ns=waiting.now_ns)
+    waiting.switchovers.cancel_waiting(now_ns=waiting.now_ns)
     assert not waiting.is_moving
 
 
 def test_a_client_that_is_deleted_meanwhile_is_forgotten(move: Move) -> None:
-    move.owner.cases.disown(move.case)
-    assert len(move.handovers) == 0
+    move.owner.contexts.disown(move.context)
+    assert len(move.switchovers) == 0
     assert move.next_deadline_ns() is None
     move.hear(OfferOutcome.GAVE_UP)
     move.pass_time()
@@ -409,29 +409,29 @@ def test_a_client_that_is_deleted_meanwhile_is_forgotten(move: Move) -> None:
 def test_a_client_is_called_back_once_the_taker_that_called_it_is_lost() -> None:
     stays = Move()
     stays.hear(OfferOutcome.REFUSED)
-    stays.hear(OfferOutcome.CALLED, message_id=7)
+    stays.hear(OfferOutcome.REDIRECTED, message_id=7)
     assert stays.next_deadline_ns() is None
     stays.now_ns += SETTINGS.hold_retry_ns
-    stays.handovers.gateway_lost(GatewayName("third"), now_ns=stays.now_ns)
+    stays.switchovers.gateway_lost(GatewayName("third"), now_ns=stays.now_ns)
     assert stays.next_deadline_ns() is None
-    stays.handovers.gateway_lost(OTHER, now_ns=stays.now_ns)
+    stays.switchovers.gateway_lost(OTHER, now_ns=stays.now_ns)
     stays.pass_time()
     client = Client(stays.owner.owned().record.state, expects=7)
     assert any(client.hear(data) is not None for data in redirects_until_kept(stays))
 
 
-@pytest.mark.parametrize("is_called", [False, True])
-def test_a_client_is_called_back_where_another_gateway_hears_it(*, is_called: bool) -> None:
+@pytest.mark.parametrize("is_redirected", [False, True])
+def test_a_client_is_called_back_where_another_gateway_hears_it(*, is_redirected: bool) -> None:
     """That may be known only after the taker has left the client to us, or while we call it."""
     roamed = Move()
     elsewhere = Endpoint(IPv4Address("172.16.5.6"), 33_445)
     roamed.hear(OfferOutcome.REFUSED)
     roamed.now_ns += SETTINGS.hold_retry_ns
     roamed.hear(OfferOutcome.GAVE_UP)
-    if is_called:
+    if is_redirected:
         roamed.pass_time()
     roamed.hear(OfferOutcome.GAVE_UP, remote=elsewhere)
-    if not is_called:
+    if not is_redirected:
         roamed.pass_time()
     roamed.redirects()
     roamed.outbox.effects.clear()
@@ -440,38 +440,38 @@ def test_a_client_is_called_back_where_another_gateway_hears_it(*, is_called: bo
     assert set(sent) == {elsewhere}
 
 
-@pytest.mark.parametrize("was_told", [False, True])
-def test_a_client_that_asked_several_gateways_for_its_own_is_not_called_back(*, was_told: bool) -> None:
+@pytest.mark.parametrize("was_sent", [False, True])
+def test_a_client_that_asked_several_gateways_for_its_own_is_not_called_back(*, was_sent: bool) -> None:
     """It changed its network, and knows the replicas' addresses as well: we answered, and hear it."""
     roamed = Move()
     roamed.hear(OfferOutcome.REFUSED)
     roamed.now_ns += SETTINGS.hold_retry_ns
-    roamed.owner.conflicts.hear(roamed.case, now_ns=roamed.now_ns)
+    roamed.owner.conflicts.hear(roamed.context, now_ns=roamed.now_ns)
     roamed.now_ns += SECOND // 10
-    if was_told:
+    if was_sent:
         roamed.hear(OfferOutcome.GAVE_UP)
     roamed.hear(OfferOutcome.GAVE_UP, remote=Endpoint(IPv4Address("172.16.5.6"), 4500))
     due_ns = roamed.next_deadline_ns()
     assert due_ns is not None
     # One that was told to come, and is heard there, is not waited for.
-    assert (due_ns <= roamed.now_ns) == was_told
+    assert (due_ns <= roamed.now_ns) == was_sent
     # The core does that first: what was heard meanwhile still counts afterwards.
     roamed.owner.deadlines.tick(now_ns=due_ns)
     roamed.pass_time()
-    assert (roamed.is_moving) == was_told
+    assert (roamed.is_moving) == was_sent
 
 
 class OneLives(AllLive):
     """TARGET, in one boot."""
 
-    def holder(self, name: GatewayName) -> GatewayInstance | None:
+    def instance(self, name: GatewayName) -> GatewayInstance | None:
         return TARGET if name == OTHER else None
 
 
 def asked_for_a_rival(peers: AllLive | None = None) -> Move:
     move = Move(peers or OneLives())
     move.hear(OfferOutcome.REFUSED)
-    move.calls_back.ask(move.case, Rival(OTHER, Epoch(5, TARGET.boot)), now_ns=move.now_ns)
+    move.reclaim.ask(move.context, Rival(OTHER, Epoch(5, TARGET.boot)), now_ns=move.now_ns)
     return move
 
 
@@ -485,7 +485,7 @@ def test_a_client_that_does_not_answer_is_left_to_the_rival() -> None:
 def test_a_client_that_is_being_called_back_is_left_to_a_rival_that_turns_up_meanwhile() -> None:
     move = Move(OneLives())
     move.hear(OfferOutcome.GAVE_UP)
-    move.calls_back.ask(move.case, Rival(OTHER, Epoch(5, TARGET.boot)), now_ns=move.now_ns)
+    move.reclaim.ask(move.context, Rival(OTHER, Epoch(5, TARGET.boot)), now_ns=move.now_ns)
     redirects_until_kept(move)
     assert CLIENT not in move.owner.replicator
     assert move.now_ns - SPOKE_NS < 4 * SECOND
@@ -499,9 +499,9 @@ def test_a_client_is_not_left_to_a_rival_that_began_anew() -> None:
 
 def test_a_client_that_answers_stays_and_the_rival_hears_of_it() -> None:
     asked = asked_for_a_rival()
-    client = Client(asked.case.record.state, expects=asked.case.ike_sa.message_id_initiator)
+    client = Client(asked.context.record.state, expects=asked.context.ike_sa.message_id_initiator)
     answer = next(filter(None, map(client.hear, asked.redirects())))
-    asked.calls_back.ike_received(asked.case, answer, now_ns=asked.now_ns)
+    asked.reclaim.ike_received(asked.context, answer, now_ns=asked.now_ns)
     assert asked.owner.owned().record.epoch.counter == 6
 
 
@@ -515,8 +515,8 @@ def test_a_client_that_the_rival_leaves_to_us_stays_though_it_does_not_answer() 
 def test_a_rival_that_is_met_again_while_the_client_is_asked_can_still_leave_it_to_us() -> None:
     asked = asked_for_a_rival()
     asked.now_ns += 3 * SECOND
-    asked.calls_back.ask(asked.case, Rival(OTHER, Epoch(5, TARGET.boot)), now_ns=asked.now_ns)
-    assert asked.case.whereabouts.to_ask is None
+    asked.reclaim.ask(asked.context, Rival(OTHER, Epoch(5, TARGET.boot)), now_ns=asked.now_ns)
+    assert asked.context.evidence.to_ask is None
     asked.hear(OfferOutcome.GAVE_UP)
     redirects_until_kept(asked)
     assert CLIENT in asked.owner.replicator
@@ -538,7 +538,7 @@ def test_a_target_to_which_the_client_connected_anew_has_not_taken_what_it_was_o
 def test_a_client_with_another_owner_is_asked_only_when_its_target_has_given_it_up() -> None:
     move = Move(OneLives())
     move.hear(OfferOutcome.ACCEPTED)
-    move.calls_back.ask(move.case, CONNECTED_ANEW, now_ns=move.now_ns)
+    move.reclaim.ask(move.context, CONNECTED_ANEW, now_ns=move.now_ns)
     assert move.redirects() == []
     move.hear(OfferOutcome.GAVE_UP)
     assert move.redirects() != []
@@ -547,7 +547,7 @@ def test_a_client_with_another_owner_is_asked_only_when_its_target_has_given_it_
 def test_a_rival_that_was_the_target_too_can_leave_the_client_to_us() -> None:
     move = Move(OneLives())
     move.hear(OfferOutcome.GAVE_UP)
-    move.calls_back.ask(move.case, CONNECTED_ANEW, now_ns=move.now_ns)
+    move.reclaim.ask(move.context, CONNECTED_ANEW, now_ns=move.now_ns)
     move.hear(OfferOutcome.GAVE_UP)
     redirects_until_kept(move)
     assert CLIENT in move.owner.replicator
@@ -562,11 +562,11 @@ def redirects_until_kept(move: Move) -> list[bytes]:
 def test_a_client_that_is_heard_after_its_taker_was_lost_is_left_alone() -> None:
     stays = Move()
     stays.hear(OfferOutcome.REFUSED)
-    stays.hear(OfferOutcome.CALLED)
+    stays.hear(OfferOutcome.REDIRECTED)
     stays.now_ns += SETTINGS.hold_retry_ns
-    stays.handovers.gateway_lost(OTHER, now_ns=stays.now_ns)
+    stays.switchovers.gateway_lost(OTHER, now_ns=stays.now_ns)
     for reading in (1, 2):
-        stays.owner.conflicts.hear(stays.case, now_ns=stays.now_ns + reading * SECOND)
+        stays.owner.conflicts.hear(stays.context, now_ns=stays.now_ns + reading * SECOND)
     stays.pass_time()
     assert stays.redirects() == []
 
@@ -574,8 +574,8 @@ def test_a_client_that_is_heard_after_its_taker_was_lost_is_left_alone() -> None
 def test_a_client_that_has_yet_to_decide_between_two_owners_is_not_called_back() -> None:
     contested = Move()
     contested.hear(OfferOutcome.REFUSED)
-    contested.hear(OfferOutcome.CALLED)
-    contested.handovers.gateway_lost(OTHER, now_ns=contested.now_ns)
+    contested.hear(OfferOutcome.REDIRECTED)
+    contested.switchovers.gateway_lost(OTHER, now_ns=contested.now_ns)
     assert not contested.owner.meet(contested.now_ns + SECOND)
     contested.now_ns += PATIENCE_NS
     contested.tick()
@@ -589,15 +589,15 @@ def test_a_client_that_has_just_answered_is_neither_moved_nor_called_back_before
     """Our IKE daemon is yet to hear of the message IDs by which it came."""
     move = Move()
     move.hear(OfferOutcome.REFUSED)
-    cases, attempt = move.owner.cases, TakeoverAttempt.of(move.case.record)
-    cases.begin_takeover(CLIENT, attempt, now_ns=move.now_ns)
+    contexts, attempt = move.owner.contexts, TakeoverAttempt.of(move.context.record)
+    contexts.begin_takeover(CLIENT, attempt, now_ns=move.now_ns)
     for event in (Event.OWNER_CONSENTED, Event.SLOT_FREE, Event.INSTALLED, Event.ANSWERED):
-        cases.fire(move.case, event, now_ns=move.now_ns)
-    assert not move.handovers.begin(CLIENT, TARGET, now_ns=move.now_ns)
+        contexts.fire(move.context, event, now_ns=move.now_ns)
+    assert not move.switchovers.begin(CLIENT, TARGET, now_ns=move.now_ns)
     move.hear(OfferOutcome.GAVE_UP)
     move.pass_time()
-    assert (move.case.state, move.redirects()) == (State.ACTIVATING, [])
-    cases.fire(move.case, Event.ACTIVATED, now_ns=move.now_ns)
+    assert (move.context.state, move.redirects()) == (State.ACTIVATING, [])
+    contexts.fire(move.context, Event.ACTIVATED, now_ns=move.now_ns)
     served_ns = move.now_ns
     move.pass_time()
     assert move.redirects() != []
@@ -623,7 +623,7 @@ def test_target_calls_when_our_ike_daemon_is_above_what_it_uses() -> None:
     assert activation.message_id_initiator == 5
     move.acknowledge()
     assert move.offers() == []
-    move.owner.used_message_ids.skipped(move.case, is_applied=True, now_ns=move.now_ns)
+    move.owner.used_message_ids.skipped(move.context, is_applied=True, now_ns=move.now_ns)
     move.acknowledge()
     record = move.owner.owned().record
     assert move.offers() == [
@@ -634,7 +634,7 @@ def test_target_calls_when_our_ike_daemon_is_above_what_it_uses() -> None:
 
 def test_target_is_offered_no_client_before_it_knows_what_is_left_to_it() -> None:
     move = ReservingMove()
-    move.owner.used_message_ids.skipped(move.case, is_applied=True, now_ns=move.now_ns)
+    move.owner.used_message_ids.skipped(move.context, is_applied=True, now_ns=move.now_ns)
     assert move.offers() == []
     move.acknowledge()
     assert len(move.offers()) == 1
@@ -651,7 +651,7 @@ def test_target_is_offered_no_client_before_it_knows_what_is_left_to_it() -> Non
 )
 def test_client_that_stays_gets_over_what_was_left_to_the_target(outcome: OfferOutcome, taken: int) -> None:
     move = ReservingMove()
-    move.owner.used_message_ids.skipped(move.case, is_applied=True, now_ns=move.now_ns)
+    move.owner.used_message_ids.skipped(move.context, is_applied=True, now_ns=move.now_ns)
     move.acknowledge()
     move.offers()
     client = Client(move.owner.owned().record.state, expects=3 + taken)
@@ -659,14 +659,14 @@ def test_client_that_stays_gets_over_what_was_left_to_the_target(outcome: OfferO
     move.hear(outcome)
     seen = 0
     while move.is_moving or move.next_deadline_ns() is not None:
-        move.owner.used_message_ids.skipped(move.case, is_applied=True, now_ns=move.now_ns)
+        move.owner.used_message_ids.skipped(move.context, is_applied=True, now_ns=move.now_ns)
         sent = [each.data for each in move.outbox.effects if isinstance(each, SendIke)][seen:]
         seen += len(sent)
         for answer in filter(None, map(client.hear, sent)):
             header = peek_header(answer)
-            late = used.ike_received(move.case, header, answer, now_ns=move.now_ns)
+            late = used.ike_received(move.context, header, answer, now_ns=move.now_ns)
             assert not late
-            move.calls_back.ike_received(move.case, answer, now_ns=move.now_ns)
+            move.reclaim.ike_received(move.context, answer, now_ns=move.now_ns)
         if not sent:
             move.now_ns = move.next_deadline_ns()
             move.tick()
@@ -678,8 +678,8 @@ def test_client_that_stays_gets_over_what_was_left_to_the_target(outcome: OfferO
 def test_requested_move_of_a_found_client_waits_for_its_keys() -> None:
     move, client = Move(), ClientId(bytes([2]) * 16)
     state = make_client_state(Random(2), message_id_initiator=1)
-    found = move.owner.cases.create(client, msgspec.structs.replace(state, children=()))
-    assert not move.handovers.begin(client, TARGET, now_ns=move.now_ns)
+    found = move.owner.contexts.create(client, msgspec.structs.replace(state, children=()))
+    assert not move.switchovers.begin(client, TARGET, now_ns=move.now_ns)
     assert found.in_move is None
     move.owner.replicator.change(client, state)
-    assert move.handovers.begin(client, TARGET, now_ns=move.now_ns)
+    assert move.switchovers.begin(client, TARGET, now_ns=move.now_ns)

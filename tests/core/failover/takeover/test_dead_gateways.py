@@ -31,7 +31,7 @@ class Unreadable(AllLive):
         return ()
 
 
-class Taker:
+class Standby:
     """Keeps two clients of a gateway that failed."""
 
     def __init__(self) -> None:
@@ -48,7 +48,7 @@ class Taker:
                 replicas=(ME,),
             )
             self.store.put(RecordCopy(record=record))
-        self.dead = DeadGateways(shared, turns=TakeoverPriority(shared), standing_by=StandingBy())
+        self.dead = DeadGateways(shared, priority=TakeoverPriority(shared), standing_by=StandingBy())
         self.dead.failed(OWNER.gateway)
 
     def begun(self, *, answers: bool, at: IpAddress = GATEWAY.address) -> int:
@@ -63,25 +63,25 @@ class Taker:
 
 @pytest.mark.parametrize("answers", [True, False])
 def test_gateway_whose_metadata_cannot_be_read_is_asked_where_its_clients_reach_it(answers: bool) -> None:
-    taker = Taker()
-    assert taker.begun(answers=answers) == (0 if answers else 2)
-    asked = {effect.address for effect in taker.outbox.effects if isinstance(effect, ProbeIke)}
+    standby = Standby()
+    assert standby.begun(answers=answers) == (0 if answers else 2)
+    asked = {effect.address for effect in standby.outbox.effects if isinstance(effect, ProbeIke)}
     assert asked == {GATEWAY.address}
 
 
 def test_an_answer_from_an_address_that_another_gateway_may_have_is_no_sign_of_life() -> None:
     """Service addresses are asked for their holder by name, and answer again once somebody took them."""
-    assert Taker().begun(answers=True, at=IPv4Address("203.0.113.9")) == 2
+    assert Standby().begun(answers=True, at=IPv4Address("203.0.113.9")) == 2
 
 
 def test_clients_that_cannot_be_taken_over_here_are_told_of_together() -> None:
-    taker = Taker()
-    for client in taker.store.clients():
-        taker.store.note_obstacle(client, IneligibleReason.NO_CHILD.because("net"))
-    taker.begun(answers=False)
+    standby = Standby()
+    for client in standby.store.clients():
+        standby.store.note_obstacle(client, IneligibleReason.NO_CHILD.because("net"))
+    standby.begun(answers=False)
     (report,) = (
         effect
-        for effect in taker.outbox.effects
+        for effect in standby.outbox.effects
         if isinstance(effect, Report) and effect.event == "clients-left-behind"
     )
     assert report.count == 2

@@ -17,17 +17,17 @@ _S = 1_000_000_000
 
 def test_first_clients_are_installed_before_the_last_ones_are_claimed() -> None:
     cores = mesh_with_clients(_CLIENTS, cost_ns=100_000)
-    taker = cores.cores[TAKER]
+    standby = cores.cores[TAKER]
     cores.kill(OWNER)
     for step in cores.run(for_ns=30 * _S):
         if step.name == TAKER and any(isinstance(effect, InstallClient) for effect in step.effects):
             break
-    roles = Counter(client.role for client in taker.status(now_ns=cores.now_ns).clients)
+    roles = Counter(client.role for client in standby.status(now_ns=cores.now_ns).clients)
     assert roles["installing"] + roles["queued"] < _CLIENTS
     for _ in cores.run(for_ns=_S // 4):
         pass
     # The other replica is near, and has a share of so many.
-    roles = Counter(client.role for client in taker.status(now_ns=cores.now_ns).clients)
+    roles = Counter(client.role for client in standby.status(now_ns=cores.now_ns).clients)
     assert roles.keys() == {"installing", "queued", "yielded", "waiting"}
     assert roles["installing"] == 64
     assert 64 < roles["queued"] <= 128
@@ -40,17 +40,17 @@ def test_replica_leaves_clients_to_a_nearer_one_that_is_working_through_them() -
     cores = mesh_with_clients(clients, cost_ns=100_000)
     cores.kill(OWNER)
     tried: set[ClientId] = set()
-    under_way: list[InstallClient] = []
+    in_flight: list[InstallClient] = []
     while len(tried) < clients:
         steps = list(cores.run(for_ns=_S // 50))
-        for effect in islice(under_way, _FAILED_AT_ONCE):
+        for effect in islice(in_flight, _FAILED_AT_ONCE):
             failed = ClientFailed(client=effect.client, epoch=effect.epoch, reason="no memory")
             steps.append(cores.give(TAKER, failed))
-        del under_way[:_FAILED_AT_ONCE]
+        del in_flight[:_FAILED_AT_ONCE]
         for step in steps:
             installs = [effect for effect in step.effects if isinstance(effect, InstallClient)]
             if step.name == TAKER:
-                under_way += installs
+                in_flight += installs
                 tried.update(effect.client for effect in installs)
             else:
                 assert tried.issuperset(effect.client for effect in installs)
@@ -59,7 +59,7 @@ def test_replica_leaves_clients_to_a_nearer_one_that_is_working_through_them() -
 def test_verdict_makes_a_taker_begin_with_no_more_clients_than_are_installed_at_once() -> None:
     """The first of them wait for their claims to be answered, and these for the end of the run."""
     cores = mesh_with_clients(_CLIENTS, cost_ns=100_000)
-    taker = cores.cores[TAKER]
+    standby = cores.cores[TAKER]
     cores.kill(OWNER)
     verdict = next(
         step
@@ -67,7 +67,7 @@ def test_verdict_makes_a_taker_begin_with_no_more_clients_than_are_installed_at_
         if step.name == TAKER
         and any(isinstance(effect, Report) and effect.event == "takeover-begun" for effect in step.effects)
     )
-    roles = Counter(client.role for client in taker.status(now_ns=verdict.ended_ns).clients)
+    roles = Counter(client.role for client in standby.status(now_ns=verdict.ended_ns).clients)
     # The other replica may have begun with its share.
     assert roles["claiming"] == 64
     assert roles["waiting"] + roles["yielded"] == _CLIENTS - 64

@@ -8,7 +8,7 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.failover.takeover.pinholes import DOORS_MAX, OPEN_NS
+from gossipsa.core.failover.takeover.pinholes import OPEN_NS, PINHOLES_MAX
 from gossipsa.core.model.effects import ActivateClient, Effect, SendIke
 from gossipsa.core.model.inputs import ClientChanged, PinholeKeepaliveReceived
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_answer
@@ -30,9 +30,9 @@ class MasqueradedClient(RoamedClient):
     def __init__(self) -> None:
         super().__init__(hears_at=ELSEWHERE)
 
-    def knocks(self, source: Endpoint = ELSEWHERE) -> None:
+    def keepalives(self, source: Endpoint = ELSEWHERE) -> None:
         (status,) = self._cores.cores[TAKER].status(now_ns=self._cores.now_ns).clients
-        self._tell(PinholeKeepaliveReceived(source=source, destination=at(TAKER), knock=knock_of(status)))
+        self._tell(PinholeKeepaliveReceived(source=source, destination=at(TAKER), keepalive=knock_of(status)))
 
 
 def knock_of(status: ClientStatus) -> PinholeKeepalive:
@@ -47,7 +47,7 @@ def at(name: GatewayName) -> Endpoint:
 
 def test_client_is_called_where_it_knocked_from() -> None:
     client = MasqueradedClient()
-    client.knocks()
+    client.keepalives()
     client.lives(for_s=3)
     assert remotes(client.of(ActivateClient)) == [ELSEWHERE]
 
@@ -55,19 +55,21 @@ def test_client_is_called_where_it_knocked_from() -> None:
 def test_client_whose_port_alone_differs_is_installed_once() -> None:
     client = RoamedClient()
     (status,) = client._cores.cores[TAKER].status(now_ns=client._cores.now_ns).clients
-    door = Endpoint(IPv4Address(status.remote.partition(":")[0]), 40_123)
-    client._hears_at = door
-    client._tell(PinholeKeepaliveReceived(source=door, destination=at(TAKER), knock=knock_of(status)))
+    pinhole = Endpoint(IPv4Address(status.remote.partition(":")[0]), 40_123)
+    client._hears_at = pinhole
+    client._tell(PinholeKeepaliveReceived(source=pinhole, destination=at(TAKER), keepalive=knock_of(status)))
     client.lives(for_s=3)
-    assert remotes(client.effects) == [door, door]
+    assert remotes(client.effects) == [pinhole, pinhole]
     called = {str(effect.destination) for effect in client.of(SendIke) if isinstance(effect, SendIke)}
-    assert called == {str(door), status.remote}
+    assert called == {str(pinhole), status.remote}
 
 
 def test_client_is_called_where_its_record_says_as_well() -> None:
     client = RoamedClient()
     (status,) = client._cores.cores[TAKER].status(now_ns=client._cores.now_ns).clients
-    client._tell(PinholeKeepaliveReceived(source=ELSEWHERE, destination=at(TAKER), knock=knock_of(status)))
+    client._tell(
+        PinholeKeepaliveReceived(source=ELSEWHERE, destination=at(TAKER), keepalive=knock_of(status))
+    )
     client.lives(for_s=3)
     (activated,) = remotes(client.of(ActivateClient))
     assert activated != ELSEWHERE
@@ -77,32 +79,32 @@ def test_client_that_knocks_late_is_called_at_once() -> None:
     client = MasqueradedClient()
     client.lives(for_s=3)
     assert not client.of(ActivateClient)
-    client.knocks()
+    client.keepalives()
     assert client.of(ActivateClient)
 
 
 def test_held_client_that_knocks_is_tried_again() -> None:
     client = MasqueradedClient()
     client.is_given_up()
-    client.knocks()
+    client.keepalives()
     client.lives(for_s=2)
     assert remotes(client.of(ActivateClient)) == [ELSEWHERE]
 
 
 def test_inventing_doors_does_not_drive_out_the_true_one() -> None:
     client = MasqueradedClient()
-    client.knocks()
+    client.keepalives()
     for port in range(1, 50):
-        client.knocks(Endpoint(ELSEWHERE.address, port))
+        client.keepalives(Endpoint(ELSEWHERE.address, port))
     client.lives(for_s=3)
     assert remotes(client.of(ActivateClient)) == [ELSEWHERE]
     called = {effect.destination for effect in client.of(SendIke) if isinstance(effect, SendIke)}
-    assert len(called) == DOORS_MAX + 1
+    assert len(called) == PINHOLES_MAX + 1
 
 
-def _tell(cores: LinkedCores, gateway: GatewayName, knock: PinholeKeepalive) -> list[Effect]:
+def _tell(cores: LinkedCores, gateway: GatewayName, keepalive: PinholeKeepalive) -> list[Effect]:
     effects = cores.give(
-        gateway, PinholeKeepaliveReceived(source=ELSEWHERE, destination=at(gateway), knock=knock)
+        gateway, PinholeKeepaliveReceived(source=ELSEWHERE, destination=at(gateway), keepalive=keepalive)
     ).effects
     return [effect for effect in effects if isinstance(effect, SendIke)]
 
@@ -118,18 +120,18 @@ def status_of(cores: LinkedCores, gateway: GatewayName) -> ClientStatus:
 
 
 def test_gateway_of_a_client_says_who_would_take_it(cores: LinkedCores) -> None:
-    knock = knock_of(status_of(cores, OWNER))
-    (answer,) = _tell(cores, OWNER, knock)
+    keepalive = knock_of(status_of(cores, OWNER))
+    (answer,) = _tell(cores, OWNER, keepalive)
     assert isinstance(answer, SendIke)
     assert (answer.source, answer.destination) == (at(OWNER), ELSEWHERE)
-    assert decode_answer(answer.data) == (knock, (at(TAKER).address, at(OTHER).address))
+    assert decode_answer(answer.data) == (keepalive, (at(TAKER).address, at(OTHER).address))
 
 
 @pytest.mark.parametrize("wrong", ["spis", "esp_spi"])
 def test_stranger_is_told_nothing(cores: LinkedCores, wrong: str) -> None:
-    knock = knock_of(status_of(cores, OWNER))
-    spis = IkeSpis(knock.spis.initiator, bytes(8)) if wrong == "spis" else knock.spis
-    esp_spi = knock.esp_spi + 1 if wrong == "esp_spi" else knock.esp_spi
+    keepalive = knock_of(status_of(cores, OWNER))
+    spis = IkeSpis(keepalive.spis.initiator, bytes(8)) if wrong == "spis" else keepalive.spis
+    esp_spi = keepalive.esp_spi + 1 if wrong == "esp_spi" else keepalive.esp_spi
     assert _tell(cores, OWNER, PinholeKeepalive(spis, esp_spi)) == []
 
 

@@ -26,7 +26,7 @@ SECOND = 10**9
 class NearerLives(AllLive):
     """It is in the boot that the records name."""
 
-    def holder(self, name: GatewayName) -> GatewayInstance | None:
+    def instance(self, name: GatewayName) -> GatewayInstance | None:
         return NEARER if name == NEARER.gateway else None
 
 
@@ -49,7 +49,7 @@ class Replica:
                 replicas=(NEARER, ME) if number % 2 else (ME, NEARER),
             )
             shared.store.put(RecordCopy(record=record))
-        self.unbegun = PendingTakeovers(OWNER.gateway, store=shared.store, turns=self.turns)
+        self.unbegun = PendingTakeovers(OWNER.gateway, store=shared.store, priority=self.turns)
         self.unbegun.add(self.clients)
 
 
@@ -98,7 +98,7 @@ def test_clients_that_are_put_in_order_some_at_a_time_come_as_if_it_was_done_at_
                 for number in gone:
                     replica.store.drop(replica.clients[number], Epoch(1, OWNER.boot))
             if step == anew_after:
-                replica.unbegun.order_anew()
+                replica.unbegun.reorder()
             assert bool(replica.unbegun) == (replica.unbegun.next_due_ns() is not None)
             taken += replica.unbegun.take(min(step, 3), now_ns=step * SECOND // 50)
     left = [number for number in reversed(range(20)) if number not in gone]

@@ -6,7 +6,7 @@ import pytest
 
 from gossipsa.core.failover.takeover.redirected_owners import RedirectedOwners
 from gossipsa.core.model.effects import RememberCalledOwners
-from gossipsa.core.model.failover_messages import TellOfCalls
+from gossipsa.core.model.failover_messages import ReportRedirects
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.identifiers import BootId, GatewayInstance, GatewayName
 
@@ -55,7 +55,7 @@ def test_next_boot_tells_the_owner_once() -> None:
     assert boot.outbox.messages == []
     boot.called.hear(ALPHA, now_ns=0)
     boot.called.hear(ALPHA, now_ns=0)
-    assert boot.outbox.messages == [(ALPHA.gateway, TellOfCalls())]
+    assert boot.outbox.messages == [(ALPHA.gateway, ReportRedirects())]
     assert boot.kept() == [(BRAVO,)]
 
 
@@ -65,7 +65,7 @@ def test_owner_that_began_anew_is_told_too(is_told: bool) -> None:
     if is_told:
         boot.called.gateway_restarted(ALPHA.gateway, now_ns=0)
     boot.called.hear(ANEW, now_ns=0)
-    assert boot.outbox.messages == [(ALPHA.gateway, TellOfCalls())]
+    assert boot.outbox.messages == [(ALPHA.gateway, ReportRedirects())]
     assert boot.kept() == [()]
 
 
@@ -76,7 +76,7 @@ def test_owner_that_began_anew_before_it_could_call_back_is_told_again(after_s: 
     boot.called.gateway_restarted(ALPHA.gateway, now_ns=after_s * 10**9)
     for _ in range(3):
         boot.called.hear(ANEW, now_ns=after_s * 10**9)
-    assert boot.outbox.messages == [(ALPHA.gateway, TellOfCalls())] * times
+    assert boot.outbox.messages == [(ALPHA.gateway, ReportRedirects())] * times
 
 
 def test_owner_that_began_anew_is_kept_until_it_has_heard_of_its_clients() -> None:

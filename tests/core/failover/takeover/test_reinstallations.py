@@ -5,7 +5,7 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover.keys.numbers import TakerNumbers
+from gossipsa.core.failover.keys.numbers import TakeoverNumbers
 from gossipsa.core.failover.state.client_context import ForeignRedirect
 from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.takeover.reinstallations import Reinstallations
@@ -38,8 +38,8 @@ OBSTACLES = {
     "planned move": lambda shared, _, context: shared.address_stops.advance(
         context.ike_sa.local.address, OTHER, now_ns=0
     ),
-    "contest": lambda _, __, context: context.whereabouts.contest_with(Rival("b", context.record.epoch), 0),
-    "redirected": lambda _, __, context: setattr(context, "open_call", ForeignRedirect(OTHER, 0)),
+    "contest": lambda _, __, context: context.evidence.contest_with(Rival("b", context.record.epoch), 0),
+    "redirected": lambda _, __, context: setattr(context, "open_redirect", ForeignRedirect(OTHER, 0)),
 }
 
 
@@ -47,8 +47,8 @@ OBSTACLES = {
 @pytest.mark.parametrize("obstacle", OBSTACLES)
 def test_obstacle_leaves_the_client_as_it_is(obstacle, way):
     shared = make_shared(GatewayInstance("a", b"a" * 16), peers=AllLive())
-    part = Reinstallations(shared, numbers=TakerNumbers(shared), before=lambda _: None)
-    context, is_free = shared.cases.create(CLIENT, STATE), obstacle == "none"
+    part = Reinstallations(shared, numbers=TakeoverNumbers(shared), before=lambda _: None)
+    context, is_free = shared.contexts.create(CLIENT, STATE), obstacle == "none"
     OBSTACLES[obstacle](shared, part, context)
     assert WAYS[way](part, context) == is_free
     assert context.is_ours != is_free

@@ -56,7 +56,7 @@ def test_client_that_can_answer_gets_time_to_do_so(has_path):
     assert [is_due(gateway, context, ms * MS) for ms in (2_499, 2_500)] == [False, True]
 
 
-@pytest.mark.parametrize("fact", ["is_brought", "consented", "may_have_ended"])
+@pytest.mark.parametrize("fact", ["is_from_ticket", "consented", "may_have_ended"])
 def test_ticket_switchover_and_doubtful_session_need_an_answer(fact):
     gateway = OneGateway()
     context = gateway.redirect()

@@ -35,7 +35,7 @@ def after_silence(by="route"):
         pass
     sleepers = gateway.coordinator._sleepers
     assert not sleepers.is_asleep(context)
-    gateway.cases.fire(context, Event.UNANSWERED, now_ns=NOW)
+    gateway.contexts.fire(context, Event.UNANSWERED, now_ns=NOW)
     return gateway, sleepers, context
 
 
@@ -61,7 +61,7 @@ def test_only_a_routed_address_has_sleepers(by):
         pytest.param(lambda _, context: context.attempt.redirect.begin_again(), id="path not yet tested"),
         pytest.param(lambda gateway, _: gateway.hear_holder(SPARE), id="contested address"),
         pytest.param(
-            lambda gateway, _: gateway.cases.disown(gateway.cases.ours(OTHER)), id="no client arrives"
+            lambda gateway, _: gateway.contexts.disown(gateway.contexts.ours(OTHER)), id="no client arrives"
         ),
         pytest.param(lambda gateway, _: gateway.store.take(CLIENT), id="no copy"),
     ],
@@ -86,7 +86,7 @@ def test_other_standby_counts_a_sleeper_once_it_has_waited_for_a_live_holder(by)
     gateway = OneGateway(by)
     gateway.lose_address()
     gateway.keep(record_of())
-    context = gateway.cases.begin_takeover(CLIENT, TakeoverAttempt.of(record_of()), now_ns=NOW)
+    context = gateway.contexts.begin_takeover(CLIENT, TakeoverAttempt.of(record_of()), now_ns=NOW)
     is_asleep = gateway.coordinator._sleepers.is_asleep
     assert not is_asleep(context)
     context.attempt.hold(until_ns=NOW + S)

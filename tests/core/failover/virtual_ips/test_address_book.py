@@ -80,9 +80,9 @@ def record(number: int, *, owner: GatewayInstance, address: int, peer: bytes) ->
 
 
 def test_address_of_a_moved_client_that_is_leased_again_is_reported() -> None:
-    home, taker = Side(HOME), Side(TAKER)
-    taker.replicator.own(record(1, owner=TAKER, address=7, peer=b"carol"))
-    for message in taker.told():
+    home, standby = Side(HOME), Side(TAKER)
+    standby.replicator.own(record(1, owner=TAKER, address=7, peer=b"carol"))
+    for message in standby.told():
         home.book.hear(TAKER.gateway, Decoder[HoldAddresses](HoldAddresses).decode(encode(message)))
 
     home.book.check(record(2, owner=HOME, address=7, peer=b"dave"))
@@ -90,10 +90,10 @@ def test_address_of_a_moved_client_that_is_leased_again_is_reported() -> None:
 
 
 def test_clash_is_listed_until_one_of_the_clients_is_gone() -> None:
-    home, taker = Side(HOME), Side(TAKER)
+    home, standby = Side(HOME), Side(TAKER)
     home.replicator.own(record(2, owner=HOME, address=7, peer=b"dave"))
-    taker.replicator.own(record(1, owner=TAKER, address=7, peer=b"carol"))
-    home.book.hear(TAKER.gateway, *taker.told())
+    standby.replicator.own(record(1, owner=TAKER, address=7, peer=b"carol"))
+    home.book.hear(TAKER.gateway, *standby.told())
     assert home.book.clashes() == ("10.9.0.7",)
     home.book.hear(TAKER.gateway, HoldAddresses(held=(), first=True))
     assert home.book.clashes() == ()
@@ -109,9 +109,9 @@ def test_address_of_an_awaited_client_is_reserved_but_no_clash() -> None:
 
 
 def test_the_client_itself_may_have_its_address_again() -> None:
-    home, taker = Side(HOME), Side(TAKER)
-    taker.replicator.own(record(1, owner=TAKER, address=7, peer=b"carol"))
-    for message in taker.told():
+    home, standby = Side(HOME), Side(TAKER)
+    standby.replicator.own(record(1, owner=TAKER, address=7, peer=b"carol"))
+    for message in standby.told():
         home.book.hear(TAKER.gateway, message)
 
     home.book.check(record(2, owner=HOME, address=7, peer=b"carol"))
@@ -121,12 +121,12 @@ def test_the_client_itself_may_have_its_address_again() -> None:
 
 def test_lease_from_before_the_list_came_is_reported_once() -> None:
     """A gateway that starts leases addresses at once, and hears a moment later who has them."""
-    home, taker = Side(HOME), Side(TAKER)
+    home, standby = Side(HOME), Side(TAKER)
     home.replicator.own(record(2, owner=HOME, address=7, peer=b"dave"))
     home.replicator.own(record(3, owner=HOME, address=8, peer=b"erin"))
-    taker.replicator.own(record(1, owner=TAKER, address=7, peer=b"carol"))
-    taker.replicator.own(record(4, owner=TAKER, address=8, peer=b"erin"))
-    (message,) = taker.told()
+    standby.replicator.own(record(1, owner=TAKER, address=7, peer=b"carol"))
+    standby.replicator.own(record(4, owner=TAKER, address=8, peer=b"erin"))
+    (message,) = standby.told()
     for _ in range(2):
         home.book.hear(TAKER.gateway, message)
         home.told()
@@ -164,15 +164,15 @@ def test_copies_tell_of_addresses_as_well() -> None:
 
 @pytest.mark.parametrize("why", ["the sender is dead", "its copy has ended"])
 def test_outdated_list_reserves_an_address_but_is_no_clash(why: str) -> None:
-    home, taker = Side(HOME, peers=AllDead() if "dead" in why else None), Side(TAKER)
+    home, standby = Side(HOME, peers=AllDead() if "dead" in why else None), Side(TAKER)
     moved, newcomer = (
         record(1, owner=TAKER, address=7, peer=b"carol"),
         record(2, owner=HOME, address=7, peer=b"dave"),
     )
-    taker.replicator.own(moved)
+    standby.replicator.own(moved)
     if "copy" in why:
         home.store.put(RecordCopy(record=moved))
-    home.book.hear(TAKER.gateway, *taker.told())
+    home.book.hear(TAKER.gateway, *standby.told())
     home.store.drop(moved.client, moved.epoch)
     home.replicator.own(newcomer)
     home.book.check(newcomer)
@@ -213,15 +213,15 @@ def test_user_who_returns_with_another_ike_identity_is_no_clash() -> None:
 
 
 def test_own_clients_and_those_that_ended_are_nobodys_business() -> None:
-    home, taker = Side(HOME), Side(TAKER)
+    home, standby = Side(HOME), Side(TAKER)
     home.replicator.own(record(1, owner=HOME, address=7, peer=b"carol"))
     assert home.told() == []
     moved = record(2, owner=TAKER, address=8, peer=b"dave")
-    taker.replicator.own(moved)
-    (message,) = taker.told()
+    standby.replicator.own(moved)
+    (message,) = standby.told()
     home.book.hear(TAKER.gateway, message)
-    taker.replicator.disown(moved.client)
-    (message,) = taker.told()
+    standby.replicator.disown(moved.client)
+    (message,) = standby.told()
     assert message == HoldAddresses(held=(), first=True)
     home.book.hear(TAKER.gateway, message)
     home.book.check(record(3, owner=HOME, address=8, peer=b"erin"))
@@ -229,9 +229,9 @@ def test_own_clients_and_those_that_ended_are_nobodys_business() -> None:
 
 
 def test_new_boot_of_a_holder_holds_what_it_tells() -> None:
-    home, taker = Side(HOME), Side(TAKER)
-    taker.replicator.own(record(1, owner=TAKER, address=7, peer=b"carol"))
-    (message,) = taker.told()
+    home, standby = Side(HOME), Side(TAKER)
+    standby.replicator.own(record(1, owner=TAKER, address=7, peer=b"carol"))
+    (message,) = standby.told()
     home.book.hear(TAKER.gateway, message)
     assert home.book.held == {IPv4Address("10.9.0.7")}
     home.book.gateway_restarted(TAKER.gateway)
@@ -239,9 +239,9 @@ def test_new_boot_of_a_holder_holds_what_it_tells() -> None:
 
 
 def test_dead_holder_counts_as_long_as_its_clients_may_be_taken_over() -> None:
-    home, taker = Side(HOME, peers=AllDead()), Side(TAKER)
-    taker.replicator.own(record(1, owner=TAKER, address=7, peer=b"carol"))
-    (message,) = taker.told()
+    home, standby = Side(HOME, peers=AllDead()), Side(TAKER)
+    standby.replicator.own(record(1, owner=TAKER, address=7, peer=b"carol"))
+    (message,) = standby.told()
     home.book.hear(TAKER.gateway, message)
     for now_ns in (1, HOLD_NS):
         home.book.tell(now_ns=now_ns)
@@ -251,25 +251,25 @@ def test_dead_holder_counts_as_long_as_its_clients_may_be_taken_over() -> None:
 
 
 def test_nothing_is_told_twice_unless_the_home_came_back() -> None:
-    taker = Side(TAKER)
-    taker.replicator.own(record(1, owner=TAKER, address=7, peer=b"carol"))
-    first = taker.told()
-    assert taker.told() == []
-    taker.book.gateway_alive(HOME.gateway)
-    assert taker.told() == first != []
+    standby = Side(TAKER)
+    standby.replicator.own(record(1, owner=TAKER, address=7, peer=b"carol"))
+    first = standby.told()
+    assert standby.told() == []
+    standby.book.gateway_alive(HOME.gateway)
+    assert standby.told() == first != []
 
 
 @given(st.integers(1, 3 * ADDRESSES_A_MESSAGE_MAX))
 def test_long_lists_arrive_whole(count: int) -> None:
-    home, taker = Side(HOME), Side(TAKER)
+    home, standby = Side(HOME), Side(TAKER)
     template = record(1, owner=TAKER, address=0, peer=b"carol")
     ike_sa = msgspec.structs.replace(
         template.state.ike_sa,
         virtual_addresses=tuple(IPv4Address("10.9.0.0") + number for number in range(count)),
     )
     state = msgspec.structs.replace(template.state, ike_sas=(ike_sa,))
-    taker.replicator.own(msgspec.structs.replace(template, state=state))
-    messages = taker.told()
+    standby.replicator.own(msgspec.structs.replace(template, state=state))
+    messages = standby.told()
     assert [message.first for message in messages] == [True] + [False] * (len(messages) - 1)
     for message in messages:
         assert len(message.held) <= ADDRESSES_A_MESSAGE_MAX
@@ -279,21 +279,21 @@ def test_long_lists_arrive_whole(count: int) -> None:
 
 
 def test_long_list_is_not_told_whole_for_each_change_and_is_right_in_the_end() -> None:
-    home, taker = Side(HOME), Side(TAKER)
+    home, standby = Side(HOME), Side(TAKER)
     many = 2 * ADDRESSES_A_MESSAGE_MAX
     records = [record(each, owner=TAKER, address=each, peer=b"%d" % each) for each in range(many + 1)]
 
     def told(*, after_s: int) -> int:
-        messages = taker.told(now_ns=after_s * 1_000_000_000)
+        messages = standby.told(now_ns=after_s * 1_000_000_000)
         for message in messages:
             home.book.hear(TAKER.gateway, message)
         return sum(len(message.held) for message in messages)
 
     for each in records[:many]:
-        taker.replicator.own(each)
+        standby.replicator.own(each)
     assert told(after_s=0) == many
-    taker.replicator.own(records[many])
-    taker.replicator.disown(records[0].client)
+    standby.replicator.own(records[many])
+    standby.replicator.disown(records[0].client)
     assert told(after_s=1) == 1
     assert home.book.held >= set(records[many].virtual_addresses)
     assert told(after_s=2) == 0

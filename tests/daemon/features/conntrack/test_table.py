@@ -13,7 +13,7 @@ import pytest
 import trio
 import trio.testing
 
-from gossipsa.backends.addresses.backend import open_means
+from gossipsa.backends.addresses.backend import open_backend
 from gossipsa.backends.addresses.host import HostAddresses
 from gossipsa.backends.addresses.settings import AddressBackendSettings
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
@@ -44,7 +44,7 @@ _SET_UP = (
 _CONFIGURATION = SimpleNamespace(
     connections=ConnectionSettings(),
     xfrm=object(),
-    address_means=AddressBackendSettings(),
+    address_backend=AddressBackendSettings(),
     gateway=SimpleNamespace(addresses=AddressSettings()),
 )
 
@@ -184,7 +184,7 @@ async def test_inside_nat_addresses_move_with_their_service_address(by, tmp_path
     command = ("/bin/sh", "-c", f'echo "$1 $2" >> {log}', "sh") if by == "command" else ()
     settings = AddressBackendSettings(by=by, interface="lo", command=command, nat={service: (nat,)})
     with closing(HostAddresses()) as host:
-        backend = open_means(settings, host, protocol=118, table=254)
+        backend = open_backend(settings, host, protocol=118, table=254)
         await backend.take(service, Epoch(1, BootId(bytes(16))))
         assert len(await host.among((service, nat))) == 2
         if by == "route":

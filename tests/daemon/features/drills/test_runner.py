@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from gossipsa.core.drain import DrainReason
 from gossipsa.daemon.features.drills.exchange import SILENT
-from gossipsa.daemon.features.drills.runner import Verifier
+from gossipsa.daemon.features.drills.runner import DrillRunner
 from gossipsa.daemon.features.drills.schedule import SETTLE_S
-from gossipsa.daemon.features.drills.settings import VerifySettings
+from gossipsa.daemon.features.drills.settings import DrillSettings
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import GatewayInstance
 from tests.daemon.features.drills.test_schedule import SETTINGS, UNANSWERED, WORKS
@@ -21,7 +21,7 @@ from tests.daemon.features.drills.test_schedule import SETTINGS, UNANSWERED, WOR
 pytestmark = pytest.mark.virtual_time
 
 
-class Owner(Verifier):
+class Owner(DrillRunner):
     """Gateway a, with the standbys b and c. A drill takes a second, and fails on the gateways in `broken`."""
 
     def __init__(self, monkeypatch):
@@ -173,7 +173,7 @@ async def test_drill_that_cannot_run_is_no_success(owner, lacking, autojump_cloc
     if lacking == "standby":
         owner.boots.clear()
     else:
-        owner.configuration.verify = VerifySettings()
+        owner.configuration.verify = DrillSettings()
     verification = await owner.verify([], "a")
     assert (verification.works, owner.results()) == (False, ())
     assert f"has no {lacking}" in verification.results[0].cause
@@ -219,7 +219,7 @@ async def test_gateway_that_does_not_answer_fails_the_verification_of_the_mesh(o
 
 
 async def test_drill_without_any_result_is_no_success(owner, autojump_clock):
-    owner.configuration.verify = VerifySettings()
+    owner.configuration.verify = DrillSettings()
     owner._drills = lambda *_, **__: SimpleNamespace(run=lambda _: owner._drill([]))
     verification = await owner.verify(["10.0.8.81"], "a")
     assert (verification.works, verification.results[0].cause) == (False, "a gave an invalid answer")

@@ -9,11 +9,11 @@ from msgspec.structs import replace
 
 from gossipsa.daemon.features.drills.comparison import with_blame
 from gossipsa.daemon.features.drills.schedule import GAP_S, LOST_MAX_S, SETTLE_S, Schedule
-from gossipsa.daemon.features.drills.settings import VerifySettings
+from gossipsa.daemon.features.drills.settings import DrillSettings
 from gossipsa.identifiers import Endpoint
 from gossipsa.status import DrillResult
 
-SETTINGS = VerifySettings(targets=(Endpoint(ip_address("10.0.8.80"), 0),))
+SETTINGS = DrillSettings(targets=(Endpoint(ip_address("10.0.8.80"), 0),))
 WORKS = DrillResult(owner="a", standby="b", pool="p", targets=("one", "two"), outcome="works")
 DROPPED = replace(WORKS, outcome="failed", step="forward", target="one", dropped_by="b")
 UNANSWERED = replace(DROPPED, step="network", dropped_by="")
@@ -42,7 +42,7 @@ def standing(schedule):
 def test_drills_follow_a_start_a_restart_and_a_change_of_settings():
     assert next_s(after()) == SETTLE_S
     assert next_s(after(WORKS)) == 100 + SETTINGS.interval_s
-    for boot, settings in ((b"2", SETTINGS), (b"1", VerifySettings(targets=SETTINGS.targets, timeout_s=5))):
+    for boot, settings in ((b"2", SETTINGS), (b"1", DrillSettings(targets=SETTINGS.targets, timeout_s=5))):
         schedule = after(WORKS)
         schedule.follow({"b": boot}, settings, 200)
         assert next_s(schedule) == 200 + SETTLE_S
@@ -63,7 +63,7 @@ def test_a_failure_is_checked_again_soon(repeats):
 
 
 def test_with_an_interval_of_0_nothing_starts_a_drill():
-    schedule = after(DROPPED, settings=VerifySettings(targets=SETTINGS.targets, interval_s=0))
+    schedule = after(DROPPED, settings=DrillSettings(targets=SETTINGS.targets, interval_s=0))
     schedule.hurry(["b"], 100)
     assert not schedule.due(["b"], 10_000)
 
@@ -161,7 +161,7 @@ def test_pass_expires_but_a_failure_does_not():
 
 def test_results_end_with_the_targets():
     schedule = after(DROPPED)
-    schedule.follow({"b": b"1"}, VerifySettings(), 100)
+    schedule.follow({"b": b"1"}, DrillSettings(), 100)
     schedule.forget("b")
     assert not schedule.keep("b", [DROPPED], 100, has_address=False)
     assert not schedule.has_result("b")

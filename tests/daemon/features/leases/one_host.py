@@ -164,7 +164,7 @@ class OneHost:
 
     def serve(self, record):
         self.charon.states[record.client] = record.state
-        self.parts.cases.own(record)
+        self.parts.contexts.own(record)
         self.task.follow(ClientChanged(client=record.client, state=record.state))
         return record
 

@@ -92,7 +92,7 @@ async def test_parked_lease_lasts_as_long_as_its_client(gateway, autojump_clock)
     gateway.host.leaving(record.client, gateway.charon.states.pop(record.client))
     await gateway.round(10)
     assert gateway.charon.pools["staff"].online == {0: user(1)}
-    gateway.parts.cases.disown(gateway.parts.cases.ours(record.client))
+    gateway.parts.contexts.disown(gateway.parts.contexts.ours(record.client))
     await gateway.round(3)
     assert (gateway.charon.pools["staff"].online, gateway.ledger.leased) == ({}, 0)
 

@@ -82,10 +82,10 @@ def limited(change: SetPacketLimit, record: SaRecord) -> UserSaInfo:
     )
 
 
-def used_part(fence: SetPacketLimit, record: SaRecord) -> float:
+def used_part(limit: SetPacketLimit, record: SaRecord) -> float:
     """Return the used share, from 0 to 1, of the allowance that renewing the SA's limits would give."""
     info = record.info
-    whole = max(0, fence.hard - record.sent - _PACKET_NUMBERS_MAX) // 2
+    whole = max(0, limit.hard - record.sent - _PACKET_NUMBERS_MAX) // 2
     if whole == 0:
         return 0
     left = min(

@@ -169,7 +169,7 @@ class XfrmBuffers:
 
     async def _limit_bytes(self, sending: _Sending) -> None:
         """The kernel may have loaded its segmentation module since the encoding, even for these very SAs."""
-        self._associations.note_fences(limit for each in sending.left for limit in each.with_byte_limits)
+        self._associations.note_limits(limit for each in sending.left for limit in each.with_byte_limits)
         late = [(each, limit) for each in sending.left for limit in each.without_byte_limits]
         families = [*filter(has_segmentation, (AF_INET, AF_INET6))] if late else []
         if late := [(each, limit) for each, limit in late if family_of(limit.id.destination) in families]:

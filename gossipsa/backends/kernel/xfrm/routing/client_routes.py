@@ -19,7 +19,7 @@ from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination
 from gossipsa.backends.kernel.covering_network import destination_of, network_of
 from gossipsa.backends.kernel.repair import Repaired
 from gossipsa.backends.kernel.xfrm.routing.guard_tables import GuardTables
-from gossipsa.backends.kernel.xfrm.routing.route_paths import Lead, Way, way_for
+from gossipsa.backends.kernel.xfrm.routing.route_paths import Lead, RoutePath, path_for
 from gossipsa.backends.kernel.xfrm.routing.routes import EncodedRoute, Routes
 from gossipsa.backends.kernel.xfrm.sad.security_associations import SecurityAssociations
 from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import (
@@ -33,7 +33,7 @@ from gossipsa.backends.netlink.sockets import RequestSocket
 from gossipsa.errors import KernelError
 
 _REPAIRED_AT_ONCE = 256
-_POLICY_BASED = Way(Lead.TOWARDS_PEER)
+_POLICY_BASED = RoutePath(Lead.TOWARDS_PEER)
 
 
 class GuardedRoute(NamedTuple):
@@ -62,7 +62,7 @@ class ClientRoutes:
         self._guards = guards
         self._wanted: dict[Destination, ClientRoute] = {}
         """The routes that were added and not deleted since."""
-        self._provisional: dict[Destination, tuple[Way, list[Carrier]]] = {}
+        self._provisional: dict[Destination, tuple[RoutePath, list[Carrier]]] = {}
         """Those of them that wait for an interface, such as one that an updown script creates."""
         self._changing = trio.Lock()
         """Keeps a repair from bringing back a route that is being deleted."""
@@ -76,18 +76,18 @@ class ClientRoutes:
             interface_ids: the XFRM interface IDs whose traffic is blocked while clients are installed.
         """
         answers: list[Answer] = []
-        for route, way in zip(routes, await self._ways(routes, await self._carriers(routes)), strict=True):
-            if isinstance(way, KernelError):
-                answers.append(way)
-            elif isinstance(way.lead, TunnelInterface) and way.lead.interface_id not in (0, *interface_ids):
+        for route, path in zip(routes, await self._paths(routes, await self._carriers(routes)), strict=True):
+            if isinstance(path, KernelError):
+                answers.append(path)
+            elif isinstance(path.lead, TunnelInterface) and path.lead.interface_id not in (0, *interface_ids):
                 # The interface is specific to this client, or was only just created.
                 reason = (
-                    f"traffic through if_id {way.lead.interface_id} was not blocked during the takeover; "
+                    f"traffic through if_id {path.lead.interface_id} was not blocked during the takeover; "
                     "set the if_id in swanctl.conf, or add it to kernel.interface_ids"
                 )
                 answers.append(_no_interface(route.destination, reason))
             else:
-                answers.append(_no_interface(route.destination, way.problem) if way.problem else None)
+                answers.append(_no_interface(route.destination, path.problem) if path.problem else None)
         return tuple(answers)
 
     async def add(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
@@ -99,22 +99,22 @@ class ClientRoutes:
         self, routes: Sequence[ClientRoute], carriers: Sequence[list[Carrier]]
     ) -> list[GuardedRoute | None]:
         """Encode the routes of future SAs. None if only `add` can decide. Raises KernelError."""
-        ways = await self._ways(routes, carriers)
-        await self._spare_own_networks(routes, ways)
+        paths = await self._paths(routes, carriers)
+        await self._spare_own_networks(routes, paths)
         into: dict[int, int | None] = {}
         results: list[GuardedRoute | None] = [None] * len(routes)
-        for at, way in enumerate(ways):
-            if not isinstance(way, Way) or not way.is_final:
+        for at, path in enumerate(paths):
+            if not isinstance(path, RoutePath) or not path.is_final:
                 continue
             if not routes[at].is_leased:
                 results[at] = GuardedRoute(routes[at], None, None)
-            elif way.lead is not Lead.NOWHERE:
-                into[at] = way.lead.number if isinstance(way.lead, TunnelInterface) else None
+            elif path.lead is not Lead.NOWHERE:
+                into[at] = path.lead.number if isinstance(path.lead, TunnelInterface) else None
         encoded = await self._routes.encode([routes[at] for at in into], [*into.values()])
         for at, each in zip(into, encoded, strict=True):
             if isinstance(each, EncodedRoute):
                 guard = encode_guard(network_of(each.destination), ()) if into[at] is None else None
-                results[at] = GuardedRoute(_for_repairs(routes[at], ways[at]), each, guard)
+                results[at] = GuardedRoute(_for_repairs(routes[at], paths[at]), each, guard)
         return results
 
     async def send(self, routes: Sequence[GuardedRoute]) -> Sequence[Answer]:
@@ -141,7 +141,7 @@ class ClientRoutes:
                     unchanged = [route for route in missing if self._wanted.get(route.destination) is route]
                     answers += await self._add(unchanged)
         answers += [
-            _no_interface(to, way.problem) for to, (way, _) in self._provisional.items() if way.problem
+            _no_interface(to, path.problem) for to, (path, _) in self._provisional.items() if path.problem
         ]
         return Repaired(answers.count(None), str(next(filter(None, answers), "")))
 
@@ -151,17 +151,17 @@ class ClientRoutes:
             return
         interfaces = await dump_tunnel_interfaces(self._route)
         async for part in in_turns(tuple(self._provisional.items()), _REPAIRED_AT_ONCE):
-            if changed := [to for to, (way, own) in part if self._way(to, own, interfaces) != way]:
+            if changed := [to for to, (path, own) in part if self._path(to, own, interfaces) != path]:
                 async with self._changing:
                     await self._add([self._wanted[to] for to in changed if to in self._wanted])
 
     async def _add(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
         carriers = await self._carriers(routes)
-        ways = await self._ways(routes, carriers)
-        await self._spare_own_networks(routes, ways)
-        await self._guard(routes, ways)
-        answers: list[Answer] = [way if isinstance(way, KernelError) else None for way in ways]
-        leads = {index: way.lead for index, way in enumerate(ways) if isinstance(way, Way)}
+        paths = await self._paths(routes, carriers)
+        await self._spare_own_networks(routes, paths)
+        await self._guard(routes, paths)
+        answers: list[Answer] = [path if isinstance(path, KernelError) else None for path in paths]
+        leads = {index: path.lead for index, path in enumerate(paths) if isinstance(path, RoutePath)}
         guard = await GuardTables(self._route).prepare_device() if Lead.TO_GUARD in leads.values() else None
         into = {
             index: lead.number if isinstance(lead, TunnelInterface) else {Lead.TO_GUARD: guard}.get(lead)
@@ -173,11 +173,11 @@ class ClientRoutes:
             results += await self._routes.delete([routes[index].destination for index in unrouted])
         for index, answer in zip((*into, *unrouted), results, strict=True):
             answers[index] = answer
-        for route, way, own, answer in zip(routes, ways, carriers, answers, strict=True):
-            if answer is None and isinstance(way, Way):
-                self._remember(route, way, own)
+        for route, path, own, answer in zip(routes, paths, carriers, answers, strict=True):
+            if answer is None and isinstance(path, RoutePath):
+                self._remember(route, path, own)
             elif route.destination in self._wanted:
-                self._wanted[route.destination] = _for_repairs(route, way)
+                self._wanted[route.destination] = _for_repairs(route, path)
         # Packets routed into an interface pass the SPD twice, first without a matching policy, so a guard
         # would drop them.
         await self._guards.delete(
@@ -189,25 +189,27 @@ class ClientRoutes:
         )
         return tuple(answers)
 
-    async def _spare_own_networks(self, routes: Sequence[ClientRoute], ways: list[Way | KernelError]) -> None:
+    async def _spare_own_networks(
+        self, routes: Sequence[ClientRoute], paths: list[RoutePath | KernelError]
+    ) -> None:
         """A route to a network of the gateway would cut off its hosts, and perhaps the gateway itself."""
         overlaps = await self._routes.overlaps(routes)
         for index, route in enumerate(routes):
             own = None if route.is_leased else overlaps.get(route.destination)
-            if own is not None and ways[index] == _POLICY_BASED:
+            if own is not None and paths[index] == _POLICY_BASED:
                 reason = (
                     f"refusing to add a route to {route.destination}, which overlaps this gateway's own "
                     f"network {own}"
                 )
-                ways[index] = KernelError(reason, errno=errno.EEXIST)
-            elif own is not None and isinstance(ways[index], Way):
+                paths[index] = KernelError(reason, errno=errno.EEXIST)
+            elif own is not None and isinstance(paths[index], RoutePath):
                 # This is usual for the transfer network on a tunnel interface.
-                ways[index] = Way(Lead.NOWHERE)
+                paths[index] = RoutePath(Lead.NOWHERE)
 
-    async def _guard(self, routes: Sequence[ClientRoute], ways: list[Way | KernelError]) -> None:
-        """Add the guard policies of policy-based routes. A route without its guard gets no way."""
+    async def _guard(self, routes: Sequence[ClientRoute], paths: list[RoutePath | KernelError]) -> None:
+        """Add the guard policies of policy-based routes. A route without its guard gets no path."""
         networks = {
-            at: network_of(routes[at].destination) for at, way in enumerate(ways) if way == _POLICY_BASED
+            at: network_of(routes[at].destination) for at, path in enumerate(paths) if path == _POLICY_BASED
         }
         sources = {network: routes[at].sources for at, network in networks.items()}
         answers = zip(sources, await self._guards.add(sources), strict=True)
@@ -215,15 +217,15 @@ class ClientRoutes:
         for at, network in networks.items() if unguarded else ():
             if network in unguarded:
                 reason = f"cannot add the policy that blocks unencrypted traffic to {routes[at].destination}"
-                ways[at] = KernelError(reason, errno=errno.ENOBUFS)
+                paths[at] = KernelError(reason, errno=errno.ENOBUFS)
 
-    def _remember(self, route: ClientRoute, way: Way, carriers: list[Carrier]) -> None:
-        if way.lead is Lead.NOWHERE:
+    def _remember(self, route: ClientRoute, path: RoutePath, carriers: list[Carrier]) -> None:
+        if path.lead is Lead.NOWHERE:
             self._wanted.pop(route.destination, None)
         else:
-            self._wanted[route.destination] = _for_repairs(route, way)
-        if not way.is_final:
-            self._provisional[route.destination] = (way, carriers)
+            self._wanted[route.destination] = _for_repairs(route, path)
+        if not path.is_final:
+            self._provisional[route.destination] = (path, carriers)
         elif self._provisional:
             self._provisional.pop(route.destination, None)
 
@@ -252,30 +254,30 @@ class ClientRoutes:
         found = {carrier.id: carrier for carrier in await self._associations.find_carriers(ids)}
         return [[found[each] for each in route.carriers if each in found] for route in routes]
 
-    async def _ways(
+    async def _paths(
         self, routes: Sequence[ClientRoute], carriers: Sequence[list[Carrier]]
-    ) -> list[Way | KernelError]:
+    ) -> list[RoutePath | KernelError]:
         is_scoped = any(each.mark or each.interface_id for own in carriers for each in own)
         interfaces = await dump_tunnel_interfaces(self._route) if is_scoped else []
         return [
-            self._way(route.destination, own, interfaces)
+            self._path(route.destination, own, interfaces)
             if own or not route.carriers
             else _no_interface(route.destination, "the client's SAs are not in the kernel")
             for route, own in zip(routes, carriers, strict=True)
         ]
 
-    def _way(
+    def _path(
         self, destination: Destination, carriers: list[Carrier], interfaces: list[TunnelInterface]
-    ) -> Way | KernelError:
+    ) -> RoutePath | KernelError:
         try:
-            return way_for(carriers, interfaces, table=self._routes.table)
+            return path_for(carriers, interfaces, table=self._routes.table)
         except NoInterfaceError as error:
             return _no_interface(destination, str(error))
 
 
-def _for_repairs(route: ClientRoute, way: Way | KernelError) -> ClientRoute:
+def _for_repairs(route: ClientRoute, path: RoutePath | KernelError) -> ClientRoute:
     """A policy-based route does not depend on its SAs, which may be gone at the time of a repair."""
-    return replace(route, carriers=()) if way == _POLICY_BASED else route
+    return replace(route, carriers=()) if path == _POLICY_BASED else route
 
 
 def _no_interface(destination: Destination, reason: str) -> KernelError:

@@ -30,7 +30,7 @@ class RouteMetrics(NamedTuple):
     def generation_of(self, metric: int) -> int:
         """Return the generation of an existing route, or 0 if its metric does not reveal one.
 
-        The lowest metric reveals none, because older releases use it for every route.
+        The lowest metric reveals none, because older versions use it for every route.
         """
         return self.lowest + self.steps - metric if self.lowest < metric < self.lowest + self.steps else 0
 

@@ -26,7 +26,7 @@ class Lead(Enum):
     """There is no route. The operator routes a VRF, and chooses between several interfaces."""
 
 
-class Way(NamedTuple):
+class RoutePath(NamedTuple):
     lead: TunnelInterface | Lead
     is_final: bool = True
     """False if an interface may yet appear."""
@@ -34,8 +34,8 @@ class Way(NamedTuple):
     """Set if the client has no traffic until it does."""
 
 
-def way_for(carriers: Iterable[Carrier], interfaces: Sequence[TunnelInterface], *, table: int) -> Way:
-    """Return the way of a route in this routing table. Raises NoInterfaceError if there is none."""
+def path_for(carriers: Iterable[Carrier], interfaces: Sequence[TunnelInterface], *, table: int) -> RoutePath:
+    """Return the path of a route in this routing table. Raises NoInterfaceError if there is none."""
     usable: set[TunnelInterface] = set()
     problems: list[str] = []
     has_plain = has_vrf = False
@@ -57,10 +57,10 @@ def way_for(carriers: Iterable[Carrier], interfaces: Sequence[TunnelInterface], 
     if has_plain and usable:
         raise NoInterfaceError(f"some of the client's SAs belong to {min(usable).name}, and some to none")
     if len(usable) == 1:
-        return Way(usable.pop(), is_final=not problems)
+        return RoutePath(usable.pop(), is_final=not problems)
     if problems and not usable:
-        return Way(Lead.TO_GUARD, is_final=False, problem=max(problems))
-    return Way(Lead.NOWHERE if usable or (has_vrf and not has_plain) else Lead.TOWARDS_PEER)
+        return RoutePath(Lead.TO_GUARD, is_final=False, problem=max(problems))
+    return RoutePath(Lead.NOWHERE if usable or (has_vrf and not has_plain) else Lead.TOWARDS_PEER)
 
 
 def unusable_scopes(

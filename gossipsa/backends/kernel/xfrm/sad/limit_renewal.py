@@ -14,16 +14,16 @@ _AIM = 0.25
 """The share of its allowance that the busiest SA should have used at each check."""
 
 
-async def renew_fences(associations: SecurityAssociations, counters: XfrmCounters) -> None:
+async def renew_limits(associations: SecurityAssociations, counters: XfrmCounters) -> None:
     """Renew packet limits until cancelled, at an interval that adapts to the busiest SA."""
     wait_s = _WAIT_MIN_S
     while True:
-        if not associations.has_fences.is_set():
-            await associations.has_fences.wait()
+        if not associations.has_limits_to_renew.is_set():
+            await associations.has_limits_to_renew.wait()
             wait_s = _WAIT_MIN_S
         await trio.sleep(wait_s)
         try:
-            used = await associations.renew_fences()
+            used = await associations.renew_limits()
         except KernelError:
             counters.failed_fence_renewals += 1
             continue

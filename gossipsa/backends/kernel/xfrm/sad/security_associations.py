@@ -77,17 +77,17 @@ class SecurityAssociations:
         self._listing_marks = trio.Lock()
         self._changing = trio.Lock()
         """Serialises changes, because each message is built from the SA's previous state."""
-        self._fences: dict[SaId, SetPacketLimit] = {}
+        self._renewed_limits: dict[SaId, SetPacketLimit] = {}
         self._added: dict[SaId, Carrier] = {}
         """See `note_added`."""
-        self.has_fences = trio.Event()
+        self.has_limits_to_renew = trio.Event()
         self.on_renumbered: Callable[[SaId, int], None] | None = None
         """Called when an SA's packet counter has been set to a sequence number."""
 
     async def dump(self) -> tuple[KernelSa, ...]:
         """Return all ESP SAs. Raises KernelError."""
         sas = await self._dumps.dump(_encode_dump())
-        return tuple(map(self._with_number_limit, sas) if self._fences else sas)
+        return tuple(map(self._with_number_limit, sas) if self._renewed_limits else sas)
 
     async def dump_records(self) -> list[SaRecord]:
         """Return all ESP SAs, with the fields needed to change them. Raises KernelError."""
@@ -112,11 +112,11 @@ class SecurityAssociations:
         """Remember outbound SAs that gossipsa has just added, to save `find_carriers` a lookup."""
         self._added.update((carrier.id, carrier) for carrier in carriers)
 
-    def note_fences(self, limits: Iterable[SetPacketLimit]) -> None:
+    def note_limits(self, limits: Iterable[SetPacketLimit]) -> None:
         """Have the limits renewed of SAs that gossipsa has just added with a byte limit."""
         for limit in limits:
-            self._fences[limit.id] = limit
-            self.has_fences.set()
+            self._renewed_limits[limit.id] = limit
+            self.has_limits_to_renew.set()
 
     async def set_numbers(self, changes: Sequence[SetNumbers]) -> tuple[Answer, ...]:
         async with self._changing:
@@ -129,12 +129,12 @@ class SecurityAssociations:
                     self.on_renumbered(change.id, change.sent)
             # Recompute the limits. Based on the old numbers, they would stop the SA too early or too late.
             moved = {
-                index: self._fences[change.id]
+                index: self._renewed_limits[change.id]
                 for index, change in enumerate(changes)
                 if answers[index] is None
                 and change.sent is not None
-                and change.id in self._fences
-                and change.sent < self._fences[change.id].hard
+                and change.id in self._renewed_limits
+                and change.sent < self._renewed_limits[change.id].hard
             }
             limited = await self._set_packet_limits(tuple(moved.values()))
             for index, answer in zip(moved, limited, strict=True):
@@ -149,8 +149,8 @@ class SecurityAssociations:
         def encode_one(change: SetPacketLimit, record: SaRecord) -> bytearray:
             message = encode_packet_limit(change, record)
             if may_segment(record) and not change.keeps_lower:
-                self._fences[change.id] = change
-                self.has_fences.set()
+                self._renewed_limits[change.id] = change
+                self.has_limits_to_renew.set()
             return message
 
         if not changes:
@@ -158,7 +158,7 @@ class SecurityAssociations:
         ids = [change.id for change in changes]
         return await self._change(ids, changes, encode_one, "cannot set the packet limits of")
 
-    async def renew_fences(self) -> float:
+    async def renew_limits(self) -> float:
         """Recompute the limits of SAs that have used much of their allowance. See `segmentation`.
 
         Returns:
@@ -168,25 +168,25 @@ class SecurityAssociations:
             KernelError: the kernel does not answer.
         """
         async with self._changing:
-            fences = tuple(self._fences.values())
+            limits = tuple(self._renewed_limits.values())
             # Marks were learnt when the limits were set.
             records = await self._look_up(
-                [fence.id for fence in fences], decode_sa_record, marks_age_s=math.inf
+                [limit.id for limit in limits], decode_sa_record, marks_age_s=math.inf
             )
             used, worn = [0.0], []
-            async for fence, record in paced(zip(fences, records, strict=True)):
+            async for limit, record in paced(zip(limits, records, strict=True)):
                 if isinstance(record, NetlinkRefusal):
                     if record.errno == errno.ESRCH:
-                        self._fences.pop(fence.id, None)
+                        self._renewed_limits.pop(limit.id, None)
                     continue
-                used.append(used_part(fence, record))
+                used.append(used_part(limit, record))
                 if used[-1] > _RENEWAL_SHARE:
                     # The kernel has already reported a soft limit that the SA has passed.
-                    is_told = record.sent >= fence.soft
-                    worn.append(msgspec.structs.replace(fence, soft=fence.hard) if is_told else fence)
+                    is_told = record.sent >= limit.soft
+                    worn.append(msgspec.structs.replace(limit, soft=limit.hard) if is_told else limit)
             await self._set_packet_limits(worn)
-            if not self._fences:
-                self.has_fences = trio.Event()
+            if not self._renewed_limits:
+                self.has_limits_to_renew = trio.Event()
             return max(used)
 
     async def add(self, sas: Sequence[NewSa]) -> tuple[Answer, ...]:
@@ -214,7 +214,7 @@ class SecurityAssociations:
         self, sas: Sequence[KeyedSa], found: Sequence[SaCopy | NetlinkRefusal]
     ) -> tuple[Answer, ...]:
         answers = _Answers("cannot set the keys of", [sa.id for sa in sas])
-        fences = {}
+        limits = {}
         for index, (sa, present) in enumerate(zip(sas, found, strict=True)):
             if isinstance(present, NetlinkRefusal):
                 answers.refuse(index, present)
@@ -224,14 +224,14 @@ class SecurityAssociations:
                 deletion = self._request(XfrmMessageType.DELSA, sa.id, present.record.mark)
                 answers.messages.insert(-1, (index, deletion))
                 # Until the kernel has confirmed, it is unknown which range a renewal would extend.
-                self._fences.pop(sa.id, None)
+                self._renewed_limits.pop(sa.id, None)
                 if sa.limit is not None and not sa.limit.keeps_lower and may_segment(present.record):
-                    fences[index] = sa.limit
+                    limits[index] = sa.limit
         results = await answers.execute(self._requests)
-        for index, fence in fences.items():
+        for index, limit in limits.items():
             if results[index] is None:
-                self._fences[fence.id] = fence
-                self.has_fences.set()
+                self._renewed_limits[limit.id] = limit
+                self.has_limits_to_renew.set()
         return results
 
     async def find_decoys(self, keys: Sequence[SaKey]) -> tuple[SaId, ...]:
@@ -243,7 +243,7 @@ class SecurityAssociations:
     async def withdraw(self, keys: Sequence[SaKey]) -> tuple[KernelSa | Answer, ...]:
         """Delete SAs, and return their final states. See `Kernel.withdraw_sas`."""
         by_id = {key.id: key for key in keys}
-        limits = {sa_id: self._fences[sa_id].hard for sa_id in by_id if sa_id in self._fences}
+        limits = {sa_id: self._renewed_limits[sa_id].hard for sa_id in by_id if sa_id in self._renewed_limits}
         with DeletionReports() as reports:
             answers, deleted = await self._delete([key.id for key in keys])
             # charon also deletes an SA to move it to another address, where it goes on sending.
@@ -261,7 +261,7 @@ class SecurityAssociations:
         answers = _Answers("cannot delete", ids)
         for sa_id in ids:
             self._added.pop(sa_id, None)
-            self._fences.pop(sa_id, None)
+            self._renewed_limits.pop(sa_id, None)
 
         async def delete_some(indexes: Iterable[int], mark: Mark | None = None) -> list[int]:
             """Delete the SAs at these indexes, and return the indexes that were not found."""
@@ -367,8 +367,8 @@ class SecurityAssociations:
         return encode(message_type, sa_identity(sa_id), [] if mark is None else [("XFRMA_MARK", mark)])
 
     def _with_number_limit(self, sa: KernelSa) -> KernelSa:
-        fence = self._fences.get(sa.id) if self._fences else None
-        return sa if fence is None else msgspec.structs.replace(sa, packet_limit=fence.hard)
+        limit = self._renewed_limits.get(sa.id) if self._renewed_limits else None
+        return sa if limit is None else msgspec.structs.replace(sa, packet_limit=limit.hard)
 
 
 def _is(answer: object, code: int) -> bool:

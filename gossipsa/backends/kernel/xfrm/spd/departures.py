@@ -2,7 +2,7 @@
 
 A configured route to a client's address may lead out by the same next hop as its tunnel did. Such a route
 takes precedence over the guard tables, so these policies drop what would leave by its interface. They come
-after all other policies and expire after some minutes. Policies that older releases left expire here too.
+after all other policies and expire after some minutes. Policies that older versions left expire here too.
 """
 
 from __future__ import annotations
@@ -60,10 +60,10 @@ class Departures:
     async def guard(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
         """Block unencrypted traffic to the destinations of these routes. Raises KernelError."""
         towards = dict.fromkeys(route.towards for route in routes)
-        ways = await self._route.ask([encode_lookup(address) for address in towards], decode_next_hop)
+        next_hops = await self._route.ask([encode_lookup(address) for address in towards], decode_next_hop)
         to_client = {
-            address: 0 if isinstance(way, NetlinkRefusal) else way.interface_index
-            for address, way in zip(towards, ways, strict=True)
+            address: 0 if isinstance(next_hop, NetlinkRefusal) else next_hop.interface_index
+            for address, next_hop in zip(towards, next_hops, strict=True)
         }
         networks = [network_of(route.destination) for route in routes]
         matches = await self._route.ask(

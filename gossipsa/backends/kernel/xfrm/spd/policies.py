@@ -108,7 +108,7 @@ class Policies:
         self._interface_ids = dict.fromkeys(interface_ids)
         self._configured = [Scope(interface_id=each) for each in self._interface_ids]
         self._left_wide: dict[Network, dict[Selector, None]] = {}
-        """Leftover blocks that match any source, as older releases created them, by destination."""
+        """Leftover blocks that match any source, as older versions created them, by destination."""
         self._inbound: set[tuple[Selector, Scope]] = set()
         """The inbound blocks that may exist. Most blocks have none."""
         self._ranks: dict[tuple[Selector, Scope], int] = {}
@@ -150,7 +150,9 @@ class Policies:
         async for block in paced(blocks):
             policies = list(product(map(_mirrored, block_selectors(block)), self._scopes(block)))
             self._inbound.update(policies)
-            messages.append([self._encode(block, *each, way) for each in policies for way in _INBOUND])
+            messages.append(
+                [self._encode(block, *each, direction) for each in policies for direction in _INBOUND]
+            )
         return await self._execute(messages, blocks, "cannot block traffic from", done=(errno.EEXIST,))
 
     async def unblock(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
@@ -178,7 +180,7 @@ class Policies:
             async for block in paced(blocks)
         ]
         messages = [
-            [_encode_unblock(*each, way) for each in of_block for way in _INBOUND]
+            [_encode_unblock(*each, direction) for each in of_block for direction in _INBOUND]
             async for of_block in paced(selectors)
         ]
         answers = await self._execute(messages, blocks, "cannot unblock traffic from", done=_GONE)
@@ -230,15 +232,17 @@ class Policies:
             return [Scope(interface_id=each) for each in self._interface_ids]
         return [block.scope]
 
-    def _encode(self, block: OutboundBlock, selector: Selector, scope: Scope, way: Direction) -> bytearray:
+    def _encode(
+        self, block: OutboundBlock, selector: Selector, scope: Scope, direction: Direction
+    ) -> bytearray:
         priority, kind = block.priority, XfrmMessageType.NEWPOLICY
-        if way == Direction.OUT and (priority or (selector, scope) in self._ranks):
+        if direction == Direction.OUT and (priority or (selector, scope) in self._ranks):
             # A primary and a backup tunnel share one block, which must precede the policies of both.
             priority = self._ranks[selector, scope] = min(
                 priority, self._ranks.get((selector, scope), priority)
             )
             kind = XfrmMessageType.UPDPOLICY
-        return _encode_block(selector, max(self._priority, priority), scope, way, kind)
+        return _encode_block(selector, max(self._priority, priority), scope, direction, kind)
 
     def _encode_end(self, selector: Selector, scope: Scope) -> bytearray:
         self._ranks.pop((selector, scope), None)

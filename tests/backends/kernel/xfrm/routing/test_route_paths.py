@@ -3,7 +3,7 @@
 import pytest
 
 from gossipsa.backends.kernel.backend import SaId
-from gossipsa.backends.kernel.xfrm.routing.route_paths import Lead, way_for
+from gossipsa.backends.kernel.xfrm.routing.route_paths import Lead, path_for
 from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import Carrier, TunnelInterface
 from tests.backends.kernel.samples import CLIENT, GATEWAY
 
@@ -32,4 +32,4 @@ FIRST, SECOND, DOWN, TENANT = INTERFACES = (
 )
 def test_way_follows_from_the_interfaces_of_the_sas(interface_ids, table, lead, is_final) -> None:
     carriers = [Carrier(SaId(0x100, CLIENT), GATEWAY, None, each) for each in interface_ids]
-    assert way_for(carriers, INTERFACES, table=table)[:2] == (lead, is_final)
+    assert path_for(carriers, INTERFACES, table=table)[:2] == (lead, is_final)

@@ -3,7 +3,7 @@
 import trio
 
 from gossipsa.backends.kernel.backend import SetNumbers
-from gossipsa.backends.memory.ike_daemon import DirectInstall
+from gossipsa.backends.memory.ike_daemon import MemoryIkeDaemon
 from gossipsa.backends.reconciler.client_parts import outbound_id
 from gossipsa.backends.reconciler.live_sas import CreatorLimits
 from gossipsa.backends.reconciler.loop import Loop
@@ -22,7 +22,7 @@ async def test_nothing_is_written_before_numbers_come_near_those_of_others(
     real_rig: XfrmRig, nursery: trio.Nursery
 ) -> None:
     kernel = real_rig.kernel
-    ike = DirectInstall(kernel)
+    ike = MemoryIkeDaemon(kernel)
     client, state = make_client(1)
     await ike.offer(client, state)
     reports: list[Report] = []
