@@ -12,7 +12,7 @@ from gossipsa.core.model.inputs import ClientChanged, FlowsChanged, Input
 from gossipsa.core.replication.client_networks import outer_tuple
 from sim.campaigns.standard import run_schedule
 from sim.faults.schedule import parse_schedule
-from tests.core.test_flows import WithFlows
+from tests.core.conntrack.test_replication import WithFlows
 from tests.core.tickets.test_ticket import long_state
 from tests.flow_samples import flow
 

@@ -51,9 +51,9 @@ class FlowInstalls:
         replicator: Replicator,
         store: RecordStore,
         outbox: Outbox,
-        addresses: AddressSettings | None = None,
+        addresses: AddressSettings,
     ) -> None:
-        self._members = (addresses or AddressSettings()).members
+        self._members = addresses.members
         self._table = table
         self._replicator = replicator
         self._store = store
