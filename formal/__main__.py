@@ -1,7 +1,5 @@
 """`python -m formal [MODEL] [--bound EPOCHS=3 ...]`: check models, then show that each rule is needed."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

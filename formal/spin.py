@@ -1,7 +1,5 @@
 """Runs Spin (https://spinroot.com) on the models."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

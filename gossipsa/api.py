@@ -10,8 +10,6 @@ All calls block. Each uses its own connection, so threads may share an `AdminCli
 may call the other methods. docs/reference/applications.md is the manual.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Generator, Iterator
@@ -84,7 +82,7 @@ class AdminClient:
         self._path = Path(socket)
         self._timeout_s = timeout_s
 
-    def watch(self, *, reconnect: bool = False) -> Generator[Event, None, None]:
+    def watch(self, *, reconnect: bool = False) -> Generator[Event]:
         """Yield a `Snapshot`, and then every change in order. Closing the generator ends the watch.
 
         Args:
@@ -110,7 +108,7 @@ class AdminClient:
         assert isinstance(snapshot, Snapshot)
         return snapshot.clients
 
-    def _lines(self, *, may_idle: bool) -> Generator[WatchLine, None, None]:
+    def _lines(self, *, may_idle: bool) -> Generator[WatchLine]:
         answers = follow_daemon(self._path, {"op": "watch"}, within_s=self._timeout_s, may_idle=may_idle)
         with closing(answers):
             yield from (_line(each) for each in answers if each.get("event") in _EVENTS)

@@ -1,7 +1,5 @@
 """The lines that answer the admin request `watch`. `gossipsa.api` gives them to applications."""
 
-from __future__ import annotations
-
 import msgspec
 
 

@@ -1,7 +1,5 @@
 """The base classes of gossipsa's errors. They tell a caller which party is at fault, and so how to react."""
 
-from __future__ import annotations
-
 
 class GossipsaError(Exception):
     """Base of all errors raised by gossipsa."""

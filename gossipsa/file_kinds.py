@@ -1,7 +1,5 @@
 """Recognises what a file or pasted text is, so that an error about the wrong one can name it."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The result of examining one gateway, as it is sent to other gateways for comparison. No key material."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
 from fnmatch import fnmatchcase

@@ -1,8 +1,6 @@
 """Basic types shared by all packages: identifiers of gateways, instances and clients, epochs and
 endpoints."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import TYPE_CHECKING, Annotated, NewType
 
@@ -41,7 +39,7 @@ else:
     IpAddress = next(base for base in IPv4Address.__mro__ if issubclass(IPv6Address, base))
 
 
-IpNetwork = IPv4Network | IPv6Network
+type IpNetwork = IPv4Network | IPv6Network
 
 
 class Secret(bytes):

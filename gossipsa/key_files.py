@@ -1,7 +1,5 @@
 """Reads keys, mesh identities and trust lists, and writes them atomically."""
 
-from __future__ import annotations
-
 import base64
 import logging
 import os
@@ -10,7 +8,7 @@ import sys
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
-from typing import BinaryIO, TypeVar
+from typing import BinaryIO
 
 from gossipsa.config_files.input_files import path_exists
 from gossipsa.errors import ConfigurationError, PeerError
@@ -56,12 +54,11 @@ _PRIVATE_KEY_REMEDY = (
 )
 _PRIVATE_KINDS = (KINDS[TextKind.GATEWAY_KEY], KINDS[TextKind.AUTHORITY_KEY])
 
-Decoded = TypeVar("Decoded")
 
 logger = logging.getLogger(__name__)
 
 
-def take_text(
+def take_text[Decoded](
     kind: TextKind, text: str, decode: Callable[[bytes], Decoded], *, whence: object, remedy: str = ""
 ) -> Decoded:
     """Decode a text that an operator pasted or saved.

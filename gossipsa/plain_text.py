@@ -1,7 +1,5 @@
 """Text from and for people: decoding their files, escaping untrusted names, and plurals."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -3,8 +3,6 @@
 The first paragraph of each docstring is its description in docs/reference/json.md.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.findings import Check, Finding, NotChecked, counted, named

@@ -1,7 +1,5 @@
 """The libraries that the Debian packages bundle, as pinned in bundled.txt."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """The copyright file and the changelog that Debian policy requires in each package."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator

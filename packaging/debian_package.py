@@ -8,8 +8,6 @@ Debian and Ubuntu. No machine code is compiled here, so any of them can build `-
 DEBFULLNAME and DEBEMAIL set the maintainer.
 """
 
-from __future__ import annotations
-
 import argparse
 import fcntl
 import gzip

@@ -1,7 +1,5 @@
 """Generates the manual pages and completion scripts from the command line's own help."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import sys

@@ -1,7 +1,5 @@
 """The packages' private directory: the pinned CPython, the pinned libraries, and gossipsa."""
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import json

@@ -12,8 +12,6 @@ python -m sim SCENARIO --seed N               a scripted scenario, with its time
 python -m sim SCENARIO --seeds 0..49          many seeds of a scenario; `all` runs every scenario
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

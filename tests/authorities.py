@@ -1,7 +1,5 @@
 """Authorities and identities for tests: small, real, and the same in every run."""
 
-from __future__ import annotations
-
 import hashlib
 
 import msgspec

@@ -1,7 +1,5 @@
 """Client states with random keys, for tests of the core."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from random import Random
 

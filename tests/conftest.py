@@ -1,7 +1,5 @@
 """Settings for all tests: hypothesis profiles, and the markers by which `tests/run` schedules them."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import gc
@@ -104,7 +102,7 @@ def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None, None, None]:
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None]:
     """Mark the tests before pytest selects by marker, and then order the lab's parts."""
     for item in items:
         for marker in filter(None, (*_markers_of(item.path), _lab_part(item))):

@@ -1,7 +1,5 @@
 """Generates docs/internals/protocol-messages.md from the structs: `python -m tests.protocol_tables`."""
 
-from __future__ import annotations
-
 import ast
 import inspect as source
 import textwrap
@@ -114,7 +112,7 @@ def _remarks(kind: type) -> dict[str, str]:
     """The docstrings of a class's fields."""
     try:
         (body,) = ast.parse(textwrap.dedent(source.getsource(kind))).body
-    except (OSError, TypeError):
+    except OSError, TypeError:
         return {}
     assert isinstance(body, ast.ClassDef)
     found = {}

@@ -1,7 +1,5 @@
 """The contents of the wheel and the Debian packages."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

@@ -1,7 +1,5 @@
 """Files of keys, identities and trust lists."""
 
-from __future__ import annotations
-
 import base64
 import os
 import stat

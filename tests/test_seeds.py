@@ -1,7 +1,5 @@
 """Seeds may be addresses or DNS names, with or without a port."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The command line of the observer."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import signal

@@ -1,7 +1,5 @@
 """MessagePack encoding and validators. Invalid input raises Garbage, and no other exception."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -12,7 +10,7 @@ class Garbage(ValueError):  # noqa: N818
     """Input that violates the protocol."""
 
 
-Form = Callable[[Any], Any]
+type Form = Callable[[Any], Any]
 """A validator: returns a valid value, and raises Garbage for any other."""
 
 

@@ -1,7 +1,5 @@
 """Keys, mesh identities and trust lists, and the files that hold them."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import os
@@ -51,7 +49,7 @@ def _derive(seed: bytes, purpose: bytes) -> bytes:
 def is_signed(key: bytes, domain: bytes, statement: bytes, signature: bytes) -> bool:
     try:
         VerifyKey(key).verify(domain + statement, signature)
-    except (CryptoError, ValueError):
+    except CryptoError, ValueError:
         return False
     return True
 

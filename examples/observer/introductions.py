@@ -1,7 +1,5 @@
 """First contact: two members that know only an address exchange their mesh identities."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """Packet kinds and message numbers: see docs/internals/protocol.md and protocol-messages.md."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 

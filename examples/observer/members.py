@@ -1,7 +1,5 @@
 """The member table, which changes only on signed statements."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field

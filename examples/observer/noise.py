@@ -1,7 +1,5 @@
 """Noise_KK_25519_ChaChaPoly_BLAKE2b, as revision 34 of the Noise Protocol Framework describes it."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 
@@ -93,7 +91,7 @@ class Handshake:
     def _mix_key(self, private: bytes, public: bytes) -> None:
         try:
             shared = bindings.crypto_scalarmult(private, public)
-        except (CryptoError, RuntimeError):
+        except CryptoError, RuntimeError:
             raise Garbage("a public key of low order") from None
         self._chain, key = self._derive(shared)
         self._key = key[:KEY_BYTES]

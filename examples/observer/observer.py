@@ -1,7 +1,5 @@
 """The logic of a mesh member: it handles packets and timers, and does no IO."""
 
-from __future__ import annotations
-
 import os
 import random
 import time
@@ -44,7 +42,7 @@ _MESSAGES: dict[int, Form] = {
     Part.FETCH: fields(array(number(), 8192)),
 }
 
-Extension = Callable[[str, bytes, list[Any], float], None]
+type Extension = Callable[[str, bytes, list[Any], float], None]
 """Handles a message about clients. Its arguments: the sender, its instance ID, the message, the time."""
 
 

@@ -1,7 +1,5 @@
 """Failure detection: direct pings, and indirect pings on behalf of other members."""
 
-from __future__ import annotations
-
 import random
 from collections import deque
 from collections.abc import Callable
@@ -33,7 +31,7 @@ class _Errand(NamedTuple):
     due_s: float
 
 
-Say = Callable[[str, list[Any], float], None]
+type Say = Callable[[str, list[Any], float], None]
 """Sends gossip messages. The arguments are the recipient, the messages and the time."""
 
 

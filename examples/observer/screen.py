@@ -1,10 +1,7 @@
 """What an observer shows: a table on a terminal, and elsewhere a line for each change."""
 
-from __future__ import annotations
-
 import sys
 import time
-from typing import TYPE_CHECKING
 
 from examples.observer.form import Garbage, array, blob, fields, flag, number, unpack
 from examples.observer.identity import Acquaintances
@@ -12,9 +9,7 @@ from examples.observer.introductions import Endpoint
 from examples.observer.kinds import State
 from examples.observer.members import Member
 from examples.observer.observer import Observer
-
-if TYPE_CHECKING:
-    from examples.observer.standby.roles import Roles
+lazy from examples.observer.standby.roles import Roles
 
 _METADATA = fields(number(), number(), array(blob(4, 16), 64), flag, number(), defaults=(False, 0))
 _REDRAW_S = 1.0
@@ -57,7 +52,7 @@ class Screen:
     def table(self, now_s: float) -> str:
         rows = [_HEAD, *(self._row(member, now_s) for member in self._observer.members)]
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-        lines = ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+        lines = ["  ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in rows]
         own = self._acquaintances.own
         refused = ", ".join(f"{count} {why}" for why, count in self._observer.refused.most_common(3))
         said = f"{own.name} in {own.mesh}, {time.strftime('%H:%M:%S')}; refused: {refused or 'nothing'}"

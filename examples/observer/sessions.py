@@ -1,7 +1,5 @@
 """Handshakes and encrypted packets, in packet version 2 only: see docs/internals/protocol.md."""
 
-from __future__ import annotations
-
 import time
 from collections import deque
 from collections.abc import Callable

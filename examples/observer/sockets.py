@@ -1,20 +1,15 @@
 """UDP and TCP on one port, and a connection to each gateway that frames are sent to."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from examples.observer.form import Garbage
 from examples.observer.introductions import Endpoint
 from examples.observer.observer import TICK_S, Observer
 from examples.observer.sessions import DATAGRAM
-
-if TYPE_CHECKING:
-    from examples.observer.standby.roles import Roles
+lazy from examples.observer.standby.roles import Roles
 
 _FRAME_BYTES_MAX = 1 << 20
 _HEAD_BYTES, _SHORT_BYTES_MAX = 10, 1_400
@@ -141,7 +136,7 @@ class Sockets(asyncio.DatagramProtocol):
                 packet = await asyncio.wait_for(frames.get(), _IDLE_S)
                 writer.write(len(packet).to_bytes(4, "big") + packet)
                 await asyncio.wait_for(writer.drain(), _IDLE_S)
-        except (OSError, TimeoutError):
+        except OSError, TimeoutError:
             pass
         finally:
             del self._frames[place]
@@ -159,7 +154,7 @@ class Sockets(asyncio.DatagramProtocol):
                     break
                 # A connection may be idle between frames, but a started frame must arrive in time.
                 self._hear(await asyncio.wait_for(self._read_frame(reader, length), _FRAME_S), None)
-        except (OSError, EOFError, TimeoutError, Garbage):
+        except OSError, EOFError, TimeoutError, Garbage:
             pass
         finally:
             del self._connections[task]

@@ -1,7 +1,5 @@
 """`python -m examples.playground [--simulated] [--clients 200] [--gateways 5] [--port 7948]`."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Callable, Sequence

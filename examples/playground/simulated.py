@@ -1,12 +1,10 @@
 """The playground on the simulator, paced to real time. It answers the web page's requests like a daemon."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -18,8 +16,6 @@ from sim.faults.injector import Faults
 from sim.world.cluster import Cluster, ClusterSettings
 from sim.world.host import Host
 from sim.world.network import MESH_TRAFFIC, Cut, Traffic
-
-T = TypeVar("T")
 
 _STEP_S = 0.05
 _EVENTS_MAX = 512
@@ -143,6 +139,6 @@ class SimulatedPlayground:
         ]
 
 
-def _first(found: Iterator[T | None]) -> T:
+def _first[T](found: Iterator[T | None]) -> T:
     """The result of a search that yields None until it has finished."""
     return next(each for each in found if each is not None)

@@ -1,7 +1,5 @@
 """The client agent's main loop: tracks strongSwan's connections, and exchanges packets with the gateways."""
 
-from __future__ import annotations
-
 import logging
 import os
 import signal

@@ -1,7 +1,5 @@
 """Parses the local strongSwan's connections from its VICI listings."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 import msgspec

@@ -1,7 +1,5 @@
 """The outgoing UDP packets of the client agent."""
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.identifiers import Endpoint

@@ -1,7 +1,5 @@
 """Combines the NAT pinhole and ticket logic for all connections. Does no IO."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 
 from gossipsa.agent.connection import Connection

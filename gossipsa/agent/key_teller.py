@@ -5,8 +5,6 @@ request, for the derived key of an SPI. It reads nothing from the network and ne
 agent, which does parse network input, has no capabilities.
 """
 
-from __future__ import annotations
-
 import errno
 import logging
 import os
@@ -86,7 +84,7 @@ class KeyTeller:
                     while answer := await self._channel.recv(_ANSWER_BYTES_MAX):
                         if answer.startswith(question):
                             break
-            except (OSError, trio.TooSlowError):
+            except OSError, trio.TooSlowError:
                 answer = b""
         if not answer:
             raise KernelError(

@@ -4,8 +4,6 @@ strongSwan keeps reporting the old address until the gateway answers on the new 
 never does. Packets that the agent sent from the old address would be lost.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Awaitable, Callable, Collection, Iterator
 from ipaddress import IPv4Address
@@ -71,7 +69,7 @@ def present_address(known: IpAddress, inner: Collection[str]) -> IpAddress:
             address_towards_others(read_host_addresses(), interface, version=known.version, inner=inner)
             or known
         )
-    except (OSError, KernelError):
+    except OSError, KernelError:
         return known
 
 

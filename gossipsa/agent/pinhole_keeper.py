@@ -4,8 +4,6 @@ The gateway that serves a connection answers a keepalive with the addresses of t
 keepalive to a standby opens a pinhole in the client's NAT, through which that standby can send a redirect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import StrEnum
 from functools import lru_cache

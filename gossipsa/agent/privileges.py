@@ -1,7 +1,5 @@
 """Drops capabilities after startup, so that network input is parsed without privileges."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 

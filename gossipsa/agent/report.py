@@ -1,7 +1,5 @@
 """The client agent's state, as it appears in the journal and in `gossipsa client status`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The settings of the client agent, `gossipsa client`. Most clients need none."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -7,8 +7,6 @@ that this agent generated at startup.
 This module does no IO.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import StrEnum
 from functools import lru_cache

@@ -1,23 +1,11 @@
 """A clock that counts the time for which the computer sleeps, so that a due timer fires on waking."""
 
-from __future__ import annotations
-
-import ctypes
 import os
-import struct
 import time
 
 import trio
 
-from gossipsa.daemon.clock import NS_PER_S
 from gossipsa.errors import KernelError
-
-# include/uapi/linux/time.h, include/linux/timerfd.h
-_CLOCK_BOOTTIME = 7
-_TFD_NONBLOCK_CLOEXEC = os.O_NONBLOCK | os.O_CLOEXEC
-_TFD_TIMER_ABSTIME = 1
-_ITIMERSPEC = struct.Struct("@llll")
-"""Interval, and when it is to end: seconds and nanoseconds each."""
 
 
 def waking_ns() -> int:
@@ -29,13 +17,10 @@ class WakingTimer:
     """For one task. Raises KernelError on construction."""
 
     def __init__(self) -> None:
-        # Python has functions for it since 3.13.
-        self._libc = ctypes.CDLL(None, use_errno=True)
-        self._descriptor = self._libc.timerfd_create(_CLOCK_BOOTTIME, _TFD_NONBLOCK_CLOEXEC)
-        if self._descriptor < 0:
-            raise KernelError(
-                f"cannot create a timer: {os.strerror(ctypes.get_errno())}", errno=ctypes.get_errno()
-            )
+        try:
+            self._descriptor = os.timerfd_create(time.CLOCK_BOOTTIME, flags=os.TFD_NONBLOCK | os.TFD_CLOEXEC)
+        except OSError as error:
+            raise KernelError(f"cannot create a timer: {error.strerror}", errno=error.errno or 0) from None
 
     def close(self) -> None:
         os.close(self._descriptor)
@@ -45,6 +30,5 @@ class WakingTimer:
         if deadline_ns <= waking_ns():
             await trio.lowlevel.checkpoint()
             return
-        when = _ITIMERSPEC.pack(0, 0, *divmod(deadline_ns, NS_PER_S))
-        self._libc.timerfd_settime(self._descriptor, _TFD_TIMER_ABSTIME, when, None)
+        os.timerfd_settime_ns(self._descriptor, flags=os.TFD_TIMER_ABSTIME, initial=deadline_ns)
         await trio.lowlevel.wait_readable(self._descriptor)

@@ -1,10 +1,7 @@
 """Batching for trio tasks: saves a task switch per item without starving other tasks."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence, Sized
 from contextlib import suppress
-from typing import TypeVar
 
 import trio
 
@@ -12,10 +9,8 @@ AT_ONCE_MAX = 64
 """The largest batch that `batches` yields."""
 _MANY = 1_024
 
-T = TypeVar("T")
 
-
-async def batches(channel: trio.MemoryReceiveChannel[T]) -> AsyncIterator[list[T]]:
+async def batches[T](channel: trio.MemoryReceiveChannel[T]) -> AsyncIterator[list[T]]:
     """Yield batches of the items waiting in a channel until it closes. Never wait for a batch to fill."""
     async for first in channel:
         batch = [first]
@@ -25,7 +20,7 @@ async def batches(channel: trio.MemoryReceiveChannel[T]) -> AsyncIterator[list[T
         yield batch
 
 
-async def in_turns(items: Sequence[T], at_once: int) -> AsyncIterator[Sequence[T]]:
+async def in_turns[T](items: Sequence[T], at_once: int) -> AsyncIterator[Sequence[T]]:
     """Yield slices of `at_once` items, letting other tasks run in between."""
     for start in range(0, len(items), at_once):
         if start:

@@ -1,7 +1,5 @@
 """What the IKE daemon's configuration says about the policies of a CHILD_SA, and its record does not."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 
@@ -22,5 +20,5 @@ class ChildPolicy(NamedTuple):
     """None if only the IKE daemon can install the child."""
 
 
-ChildPolicies = Mapping[tuple[str, str], ChildPolicy]
+type ChildPolicies = Mapping[tuple[str, str], ChildPolicy]
 """By the names of connection and child. The connection "" stands for any."""

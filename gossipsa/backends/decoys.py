@@ -4,8 +4,6 @@ The IKE daemon installs imported SAs at sequence number zero, and may do so long
 or died. With decoy keys that is harmless. `Kernel.replace_sas` supplies the real keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from msgspec.structs import replace

@@ -3,8 +3,6 @@
 Batch methods return one answer per client, in order: None for success, or an IkeDaemonError.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 

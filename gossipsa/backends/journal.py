@@ -1,7 +1,5 @@
 """Priorities for the lines that systemd's journal reads from standard error: see sd-daemon(3)."""
 
-from __future__ import annotations
-
 import os
 from typing import Protocol
 
@@ -28,6 +26,6 @@ def _is_journal(stream: _Stream) -> bool:
     # A process whose output is redirected still inherits the variable.
     try:
         status = os.fstat(stream.fileno())
-    except (OSError, ValueError, AttributeError):
+    except OSError, ValueError, AttributeError:
         return False
     return os.environ.get("JOURNAL_STREAM") == f"{status.st_dev}:{status.st_ino}"

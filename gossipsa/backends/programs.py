@@ -1,7 +1,5 @@
 """Runs an operator's program without a shell, and within a time limit."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -1,7 +1,5 @@
 """Starts and restarts the host's services through systemd."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,13 +1,13 @@
 """The argument parser of all commands: help with examples, and suggestions for mistyped words."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NoReturn
+lazy import difflib
+lazy import textwrap
 
 from gossipsa.plain_text import plain
 
@@ -17,7 +17,6 @@ _EXAMPLES = "examples:"
 _SIMILARITY_MIN = 0.7
 
 # Every command builds a parser, and few print help or an error: import what those need only then.
-# ruff: noqa: PLC0415
 
 
 def describe(parser: argparse.ArgumentParser, *paragraphs: str, examples: Iterable[tuple[str, str]]) -> None:
@@ -83,11 +82,11 @@ class CommandParser(argparse.ArgumentParser):
         hint = f"Run `{self.prog} --help` for {'all commands' if self._subcommands() else 'examples'}."
         self.exit(EXIT_USAGE, f"{self.prog}: error: {plain(message)}\n{hint}\n")
 
-    def format_help(self) -> str:
+    def format_help(self, formatter: argparse.HelpFormatter | None = None) -> str:
         """The help text, with the subcommands in their groups if there are groups."""
         if not self.groups:
-            return super().format_help()
-        formatter = self._get_formatter()
+            return super().format_help(formatter)
+        formatter = formatter or self._get_formatter()
         formatter.add_usage(self.usage, self._actions, [])
         formatter.add_text(self.description)
         summaries = {each.dest: each for action in self._subcommands() for each in action._choices_actions}
@@ -153,15 +152,11 @@ class _Formatter(argparse.HelpFormatter):
         return "\n\n".join("\n".join(indent + line for line in lines) for lines in paragraphs)
 
     def _split_lines(self, text: str, width: int) -> list[str]:
-        import textwrap
-
         return textwrap.wrap(" ".join(text.split()), width, break_on_hyphens=False, break_long_words=False)
 
 
 def _most_similar(typed: str, words: Iterable[str]) -> str | None:
     """The word that was probably meant: the only one that starts with the typed text, or the closest."""
-    import difflib
-
     typed, known = typed.lower(), list(words)
     longer = [word for word in known if word.startswith(typed)]
     if len(longer) == 1:

@@ -4,8 +4,6 @@ A command's module is imported only when the command is used, so that `status` s
 The table has the one-line summaries, so that `gossipsa --help` imports no command at all.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

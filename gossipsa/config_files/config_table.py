@@ -1,7 +1,5 @@
 """Reads TOML tables strictly: unknown keys are refused, and every error names the file and the key."""
 
-from __future__ import annotations
-
 import dataclasses
 import difflib
 import ipaddress
@@ -12,7 +10,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -33,8 +31,6 @@ _LOOKALIKES = {
 }
 """Characters that get into a file when it is pasted from a browser, a mail or a word processor."""
 
-T = TypeVar("T")
-Settings = TypeVar("Settings")
 
 _NS_PER_MS = 1_000_000
 _MS_PER_S = 1_000
@@ -56,7 +52,7 @@ _STRING_OR_COMMENT = re.compile(
 _DURATION = re.compile(r"([0-9]{1,9}(?:\.[0-9]{1,9})?) ?(ms|s|sec|m|min|h|d)")
 _UNITS_MS = {"ms": 1, "s": 1_000, "sec": 1_000, "m": 60_000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
 
-KnownKeys = Callable[[], Mapping[str, Collection[str]]]
+type KnownKeys = Callable[[], Mapping[str, Collection[str]]]
 """Returns the keys of the file by table, with "" for the top level. Called only to explain an error."""
 
 
@@ -138,7 +134,7 @@ class ConfigTable:
         where = ".".join(part for part in (self.path, key) if part)
         return ConfigurationError(f"{self.file}: {where}: {complaint}")
 
-    def take(self, key: str, kind: type[T], default: T | None = None) -> T:
+    def take[T](self, key: str, kind: type[T], default: T | None = None) -> T:
         """A value of a plain type. Without a default, the key is required."""
         if key not in self._left:
             if default is None:
@@ -211,7 +207,7 @@ class ConfigTable:
             raise self.error(key, f"must be a list of tables; start each with [[{path}]], in double brackets")
         return [ConfigTable(each, file=self.file, path=path, known=self.known) for each in tables]
 
-    def take_settings(
+    def take_settings[Settings](
         self, base: Settings, *, exclude: frozenset[str] = frozenset(), **given: object
     ) -> Settings:
         """A copy of `base` with the values that this table sets.

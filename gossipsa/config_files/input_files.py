@@ -1,7 +1,5 @@
 """Reads whole files with a size limit, so that a wrong path or a damaged file cannot exhaust the memory."""
 
-from __future__ import annotations
-
 import errno
 import stat
 from pathlib import Path

@@ -1,17 +1,12 @@
 """Seeds as the operator writes them: an IP address or a DNS name, with an optional port."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import ip_address
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from gossipsa.identifiers import Endpoint, IpAddress
-
-if TYPE_CHECKING:
-    from gossipsa.config_files.config_table import ConfigTable
+lazy from gossipsa.config_files.config_table import ConfigTable
 
 MESH_PORT = 7946
 

@@ -3,8 +3,6 @@
 In the code a duration is a field ending in `_ns` or `_s`. In the file it is a key ending in `_ms`.
 """
 
-from __future__ import annotations
-
 import re
 
 from gossipsa.errors import ConfigurationError

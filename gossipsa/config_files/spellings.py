@@ -1,7 +1,5 @@
 """IP addresses as operators write them, in options and in configuration files."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address, ip_interface
 
 from gossipsa.identifiers import IpAddress, IpNetwork

@@ -4,8 +4,6 @@ Without an IKE daemon the kernel keeps forwarding plain ESP, but not ESP in UDP,
 rekey. After a grace period the gateway's clients and service addresses are therefore moved to standbys.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 
 

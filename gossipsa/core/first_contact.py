@@ -4,8 +4,6 @@ They only decide with whom, and at which endpoint, a handshake is attempted. The
 other gateway.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.membership_changes import MembershipChanges
 from gossipsa.core.mesh.contacts import Contacts
 from gossipsa.core.mesh.introductions import Answered, AttemptKind, Introductions

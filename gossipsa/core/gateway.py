@@ -4,8 +4,6 @@ A driver, such as the daemon or the simulator, passes every input to `Gateway.ha
 returned effects in order. It passes `TimerDue` when `next_deadline_ns` is reached.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial

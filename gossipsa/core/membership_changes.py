@@ -1,7 +1,5 @@
 """Connects SWIM to the rest of the core: sends its packets, and passes its events to the other parts."""
 
-from __future__ import annotations
-
 from gossipsa.core.clients.clients import Clients
 from gossipsa.core.mesh.mesh_message import Gossip
 from gossipsa.core.mesh.mesh_port import MeshPort

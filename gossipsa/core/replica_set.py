@@ -1,7 +1,5 @@
 """Chooses this gateway's replicas, watches the owners that it stands by for, and keeps TCP open to both."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from gossipsa.core.mesh.contacts import Contacts

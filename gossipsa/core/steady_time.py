@@ -3,8 +3,6 @@
 If the clock stepped back by hours, all deadlines would be hours away, and the core would do nothing.
 """
 
-from __future__ import annotations
-
 
 class SteadyTime:
     """Continues from the last value when the clock steps back. A step forward is accepted."""

@@ -4,16 +4,11 @@
 into batches, so that other inputs are handled in between.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable
 from heapq import heapify, heappop, heappush
 from itertools import islice
-from typing import Generic, TypeVar
 
 from gossipsa.identifiers import ClientId
-
-K = TypeVar("K", bound=Hashable)
 
 _STALE_MIN = 64
 
@@ -27,7 +22,7 @@ def earliest(*deadlines_ns: int | None) -> int | None:
     return first_ns
 
 
-class Timers(Generic[K]):
+class Timers[K: Hashable]:
     """At most one deadline per key. Keys with equal deadlines expire in the order in which they were set."""
 
     def __init__(self) -> None:

@@ -9,8 +9,6 @@ different times. Two rules keep that from moving clients:
 - A check that passes again stays failed during its up delay, but cannot start a drain.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The daemon's monotonic clock."""
 
-from __future__ import annotations
-
 import time
 
 NS_PER_S = 1_000_000_000

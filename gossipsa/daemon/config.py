@@ -4,13 +4,11 @@ To add a setting, add a field to its table's settings class, or else to `Configu
 of the field's docstring is its description in docs/reference/settings.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 from gossipsa.backends.addresses.settings import (
     KINDS,
@@ -56,9 +54,9 @@ from gossipsa.errors import CallerError, ConfigurationError, KernelError
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.key_files import read_gateway_keys, read_identity, read_trust_list
 from gossipsa.wire.keyring import Keyring
-
-if TYPE_CHECKING:
-    from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings
+lazy from gossipsa.backends.kernel import host_addresses
+lazy from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings
+lazy from gossipsa.daemon.settings.config_keys import KEYS
 
 ADMIN_SOCKET = Path("/run/gossipsa/admin.sock")
 PRIVATE_KEY_FILE = Path("/etc/gossipsa/private.key")
@@ -151,7 +149,8 @@ class Configuration:
     = "none"`.
 
     The field is None for `"none"`."""
-    xfrm: XfrmSettings | None = field(
+    # Quoted, because the dataclass would otherwise load pyroute2 for every command.
+    xfrm: "XfrmSettings | None" = field(  # noqa: UP037
         metadata=holds(Table("kernel", chosen_by="backend", without=_XFRM_PORTS))
     )
     """Where SAs are installed: `"xfrm"` for the Linux kernel, or `"memory"` for an ESP implementation inside
@@ -301,9 +300,6 @@ def private_key_file_of(file: Path) -> Path:
 
 
 def _known_keys() -> Mapping[str, Collection[str]]:
-    # Loads pyroute2, so it is imported only to explain an error.
-    from gossipsa.daemon.settings.config_keys import KEYS  # noqa: PLC0415
-
     return {"": KEYS, **KEYS}
 
 
@@ -404,9 +400,6 @@ def _pair_addresses(
     IKE is taken to pass the same NAT as the mesh. `addresses` may name either side of that NAT, because
     earlier versions had only this one setting.
     """
-    # Loads pyroute2, as the kernel's settings do.
-    from gossipsa.backends.kernel import host_addresses  # noqa: PLC0415
-
     inside = advertised
     with suppress(KernelError):
         inside = host_addresses.local_mesh_address(listen, advertised)
@@ -458,7 +451,4 @@ def _take_charon(ike: ConfigTable) -> CharonSettings:
 
 
 def _take_xfrm(table: ConfigTable, *, ike_port: int) -> XfrmSettings:
-    # Imported late: it loads pyroute2, which the in-memory kernel and the command line do not need.
-    from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings  # noqa: PLC0415
-
     return table.take_settings(XfrmSettings(), exclude=frozenset(_XFRM_PORTS), ike_nat_port=ike_port)

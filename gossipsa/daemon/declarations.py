@@ -1,7 +1,5 @@
 """The types in which the daemon and its features declare their events, metrics and admin requests."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Literal, NamedTuple
 

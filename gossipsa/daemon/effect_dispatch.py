@@ -1,7 +1,5 @@
 """Routes each of the core's effects to the component that performs it, without blocking."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 
 from gossipsa.backends.reconciler.reconciler import HostEffect, Reconciler

@@ -1,7 +1,5 @@
 """The codes by which gossipsa's own logic recognises a finding, so that its wording can change."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from gossipsa.findings import NOT_CHECKED_CODE, Finding

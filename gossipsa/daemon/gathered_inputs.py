@@ -3,8 +3,6 @@
 Sent separately, each input would cost a scheduler round, so a thousand clients would take a thousand rounds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from gossipsa.core.model.inputs import Input

@@ -1,7 +1,5 @@
 """The daemon's entry point: hardening, inherited sockets, signals, and the choice of backends."""
 
-from __future__ import annotations
-
 import errno
 import faulthandler
 import logging
@@ -13,9 +11,7 @@ import time
 from collections.abc import AsyncIterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
-from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
 import trio
@@ -29,7 +25,6 @@ from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.events.event_log import EventLog, EventLogHandler
 from gossipsa.daemon.events.line_writer import LineWriter
-from gossipsa.daemon.features.registry import FEATURES
 from gossipsa.daemon.metrics.counts import Counts
 from gossipsa.daemon.process.collector import freeze_survivors
 from gossipsa.daemon.process.graceful_restart import Successor, addressee, end_running
@@ -46,10 +41,11 @@ from gossipsa.daemon.service import Service, open_service
 from gossipsa.errors import AddressAbsentError, ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.wire.keyring import Keyring
-
-if TYPE_CHECKING:
-    from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
-    from gossipsa.backends.memory.kernel import MemoryKernel
+lazy from gossipsa.backends.ha_guard.protection import inspect_protection
+lazy from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel, open_xfrm_kernel
+lazy from gossipsa.backends.kernel.xfrm.preload import preload_ciphers
+lazy from gossipsa.backends.memory.kernel import MemoryKernel, MemoryKernelSettings, open_memory_kernel
+lazy from gossipsa.backends.strongswan.adapter import Charon
 
 logger = logging.getLogger(__name__)
 
@@ -196,30 +192,8 @@ def check_address(address: IpAddress) -> None:
             ) from None
 
 
-def import_parts(configuration: Configuration) -> None:
-    """Import the configured backends and features in advance, before anything is waiting for this daemon."""
-    parts = []
-    if configuration.charon is not None:
-        parts.append("backends.strongswan.adapter")
-    if configuration.xfrm is None:
-        parts.append("backends.memory.kernel")
-    else:
-        parts += (
-            "backends.kernel.xfrm.kernel",
-            "backends.kernel.xfrm.preload",
-            "backends.addresses.backend",
-            "backends.addresses.client_packets",
-        )
-    for part in parts:
-        import_module(f"gossipsa.{part}")
-    for feature in FEATURES:
-        feature.task(configuration)
-
-
 async def _preload_kernel() -> None:
     """Make the kernel load its ciphers now. Otherwise the first SA of each stalls the SAD for seconds."""
-    from gossipsa.backends.kernel.xfrm.preload import preload_ciphers  # noqa: PLC0415
-
     for missing in await preload_ciphers():
         logger.info("this kernel does not support the cipher %s", missing)
 
@@ -227,19 +201,11 @@ async def _preload_kernel() -> None:
 @asynccontextmanager
 async def open_kernel(configuration: Configuration) -> AsyncIterator[XfrmKernel | MemoryKernel]:
     """Open the configured kernel backend. Raises KernelError."""
-    # Imported late: each backend loads much that the other does not need.
     if configuration.xfrm is None:
-        from gossipsa.backends.memory.kernel import (  # noqa: PLC0415
-            MemoryKernelSettings,
-            open_memory_kernel,
-        )
-
         listen = Endpoint(configuration.gateway.ike_addresses[0], configuration.gateway.ike_port)
         async with open_memory_kernel(MemoryKernelSettings(listen=listen)) as memory:
             yield memory
         return
-    from gossipsa.backends.kernel.xfrm.kernel import open_xfrm_kernel  # noqa: PLC0415
-
     # Until setup has restarted charon, a new device makes it look for other paths to its clients.
     is_linked = configuration.charon is None or "charon.plugins.ha.remote" in read_settings()
     async with open_xfrm_kernel(configuration.xfrm, creates_device=is_linked) as xfrm:
@@ -256,9 +222,6 @@ def open_ike_daemon(
     """
     if configuration.charon is None:
         return MemoryIkeDaemon(kernel)
-    from gossipsa.backends.ha_guard.protection import inspect_protection  # noqa: PLC0415
-    from gossipsa.backends.strongswan.adapter import Charon  # noqa: PLC0415
-
     ha_socket = inherited.get(HA_SOCKET_NAME)
     if ha_socket is None:
         logger.warning(

@@ -7,8 +7,6 @@ The core never runs inside one: such tasks only read its state, or queue inputs 
 in the core may leave its state inconsistent, and must still end the daemon.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 It authenticates with a preshared key and a postquantum preshared key (RFC 8784).
 """
 
-from __future__ import annotations
-
 import hmac
 import struct
 from collections.abc import Callable, Iterator

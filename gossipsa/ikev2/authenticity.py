@@ -1,7 +1,5 @@
 """Checks that an IKE message comes from the peer of an IKE_SA, and is not an old replay."""
 
-from __future__ import annotations
-
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.message import open_message

@@ -3,8 +3,6 @@
 Nothing in this exchange is secret or authenticated, and no session comes of it.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Generator, Iterator, Sequence
 
@@ -33,7 +31,7 @@ _CURVES = {Group.ECP_256: ec.SECP256R1(), Group.ECP_384: ec.SECP384R1(), Group.E
 _MODP_BYTES = {each: int(each.name[5:]) // 8 for each in Group if each.name.startswith("MODP_")}
 _X509, _KEY_LENGTH = b"\x04", 0x800E
 _HEAD = struct.Struct("!BxHBxH")
-_Transform = tuple[int, int, int]
+type _Transform = tuple[int, int, int]
 """Type, number, and the key's length in bits, or 0."""
 
 

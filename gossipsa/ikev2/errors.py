@@ -1,7 +1,5 @@
 """Errors in decoding and encoding IKE messages."""
 
-from __future__ import annotations
-
 from gossipsa.errors import CallerError, PeerError
 
 

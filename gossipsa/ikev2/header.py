@@ -1,7 +1,5 @@
 """The IKE header (RFC 7296 section 3.1): 28 bytes that every message starts with, never encrypted."""
 
-from __future__ import annotations
-
 import struct
 
 import msgspec

@@ -1,7 +1,5 @@
 """Formats IKE identities as text, such as `notebook@example.org` or `C=DE, O=Example, CN=notebook`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from ipaddress import ip_address

@@ -4,8 +4,6 @@ See RFC 7296 sections 2.14, 2.17 and 2.18. The secrets of additional key exchang
 one byte string, concatenated in order.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from gossipsa.errors import CallerError

@@ -7,8 +7,6 @@ A probe for a gateway also has a critical payload of an unknown type (RFC 7296 s
 that before it looks for a connection. Its log then blames no address, so a fail2ban jail bans no gateway.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 

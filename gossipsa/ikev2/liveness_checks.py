@@ -1,7 +1,5 @@
 """Answers a client's liveness check, which changes no state (RFC 7296 section 2.4)."""
 
-from __future__ import annotations
-
 import hmac
 
 from msgspec.structs import replace
@@ -54,7 +52,7 @@ def _open_check(request: bytes, ike_sa: IkeSa) -> tuple[Message, IkeKeys] | None
     try:
         keys = ike_keys_of(ike_sa)
         check = open_message(request, keys)
-    except (IkeMessageError, CallerError):
+    except IkeMessageError, CallerError:
         return None
     if check.is_response or check.is_initiator == ike_sa.we_initiated:
         return None

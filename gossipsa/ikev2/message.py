@@ -7,8 +7,6 @@ A protected message, with the associated data of an AEAD cipher marked A and wha
     |HHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHHH|     |
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.ikev2.errors import IkeAuthenticationError, IkeFieldError, IkeFragmentError, IkeMessageError

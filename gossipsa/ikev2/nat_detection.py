@@ -6,8 +6,6 @@ section 3.8). The new owner installs the SAs with the old owner's encapsulation,
 client to the same result as before.
 """
 
-from __future__ import annotations
-
 import hashlib
 from enum import IntFlag
 

@@ -1,7 +1,5 @@
 """Notify payloads (RFC 7296 section 3.10), including the MOBIKE ones that redirect a client (RFC 4555)."""
 
-from __future__ import annotations
-
 import ipaddress
 import struct
 

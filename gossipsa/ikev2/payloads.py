@@ -1,7 +1,5 @@
 """Payload chains (RFC 7296 section 3.2). Notify and Delete are parsed; other payloads stay as bytes."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -61,7 +59,7 @@ class RawPayload:
         return self.body
 
 
-Payload = Notify | Delete | RawPayload
+type Payload = Notify | Delete | RawPayload
 
 
 def encode_chain(payloads: Sequence[Payload]) -> tuple[int, bytes]:

@@ -1,7 +1,5 @@
 """The functions prf and prf+, from which all IKEv2 keys are derived (RFC 7296 section 2.13)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from types import MappingProxyType

@@ -1,7 +1,5 @@
 """The requests that end a session: a DELETE, and the REDIRECT to a named gateway (RFC 5685 section 5)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from gossipsa.identifiers import IpAddress

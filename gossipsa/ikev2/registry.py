@@ -4,8 +4,6 @@ Fields of decoded messages are plain integers, so a number that is missing here 
 `describe` names numbers for logs.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 

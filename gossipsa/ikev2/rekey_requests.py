@@ -1,7 +1,5 @@
 """Recognises the request that has created an SA, by its nonce."""
 
-from __future__ import annotations
-
 from gossipsa.errors import CallerError
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.message import open_message, peek_header
@@ -19,6 +17,6 @@ def rekey_nonces(data: bytes, ike_sa: IkeSa) -> list[bytes]:
         if header.is_response or is_own or header.exchange != ExchangeType.CREATE_CHILD_SA:
             return []
         payloads = open_message(data, ike_keys_of(ike_sa)).payloads
-    except (IkeMessageError, CallerError):
+    except IkeMessageError, CallerError:
         return []
     return [it.body for it in payloads if isinstance(it, RawPayload) and it.payload_type == PayloadType.NONCE]

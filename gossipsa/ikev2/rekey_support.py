@@ -1,7 +1,5 @@
 """Recognises clients that are known to refuse a CHILD_SA rekey that the gateway starts."""
 
-from __future__ import annotations
-
 from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ipsec.security_association import IkeSa
 

@@ -1,7 +1,5 @@
 """Derives the keys of the SAs in a client's record."""
 
-from __future__ import annotations
-
 from gossipsa.identifiers import Secret
 from gossipsa.ikev2.keymat import ChildKeys, IkeKeys, derive_child_keys, derive_ike_keys, ike_keymat
 from gossipsa.ikev2.prf import prf_key_bytes

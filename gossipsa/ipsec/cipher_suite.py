@@ -8,8 +8,6 @@ Sources: RFC 3602 (AES-CBC), RFC 3686 and 5930 (AES-CTR), RFC 4309 and 5282 (AES
 (AES-XCBC-MAC-96), RFC 4494 (AES-CMAC-96).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum, auto
 from functools import cache

@@ -10,8 +10,6 @@ The high half of an extended sequence number is authenticated but not sent: afte
 The functions take packets from the SPI on: no IP header, no UDP header.
 """
 
-from __future__ import annotations
-
 import struct
 from dataclasses import dataclass, field
 

@@ -12,8 +12,6 @@ Receivers accept a forward jump of up to 2^31, with or without ESN (Linux, xfrm_
 never use the high half of an ESN.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 import msgspec

@@ -3,13 +3,11 @@
 Each takes a key of any length and the data, and returns the untruncated result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from gossipsa.ipsec import crypto
 
-Mac = Callable[[bytes, bytes], bytes]
+type Mac = Callable[[bytes, bytes], bytes]
 
 _BLOCK_BYTES = 16
 _ZEROS = bytes(_BLOCK_BYTES)

@@ -4,8 +4,6 @@ Checking and accepting are separate steps: a packet is checked before it is decr
 only after it has been authenticated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import Enum
 from functools import lru_cache

@@ -5,8 +5,6 @@ Transforms are IANA IKEv2 numbers. Each type is encoded as a MessagePack array (
 field must be added at the end and have a default.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Annotated
 

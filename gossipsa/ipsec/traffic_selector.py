@@ -1,7 +1,5 @@
 """Traffic selectors: which packets a CHILD_SA carries (RFC 7296 section 3.13)."""
 
-from __future__ import annotations
-
 import ipaddress
 
 import msgspec

@@ -4,8 +4,6 @@ Source: IANA registry "Internet Key Exchange Version 2 (IKEv2) Parameters", tran
 messages are plain integers, so an unknown number raises no exception.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 

@@ -4,8 +4,6 @@ The functions are pure. Each change takes the current trust list and returns its
 authority` commands read and write the files.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.errors import CallerError

@@ -1,7 +1,5 @@
 """The date for validity checks. The wall clock is read only once, so that clock steps have no effect."""
 
-from __future__ import annotations
-
 from gossipsa.wire.trust import CLOCK_TOLERANCE_S
 
 _NS_PER_S = 1_000_000_000

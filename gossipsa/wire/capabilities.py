@@ -12,8 +12,6 @@ A release runs beside the previous one, which skips what it does not know:
 Only HYBRID is tested now, since the previous version has all the others.
 """
 
-from __future__ import annotations
-
 from enum import IntFlag
 
 

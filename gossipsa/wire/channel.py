@@ -1,7 +1,5 @@
 """The two channels of a session, UDP and TCP, and the error for a packet that is rejected."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 from gossipsa.errors import PeerError

@@ -4,18 +4,14 @@ Values are msgspec structs, encoded as arrays. Decoding rejects wrong types and 
 fields that a later version has added (see `capabilities`).
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import msgspec
 
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import IpAddress, Secret
-
-T = TypeVar("T")
 
 _ADDRESSES_MAX = 1_024
 
@@ -75,7 +71,7 @@ def encode(value: object) -> bytes:
     return _ENCODER.encode(value)
 
 
-class Decoder(Generic[T]):
+class Decoder[T]:
     """Decodes one type of value. Raises only MessageDecodeError."""
 
     def __init__(self, wanted: Any) -> None:

@@ -1,7 +1,5 @@
 """The session state for one peer gateway: its sessions, pending handshake and queued messages."""
 
-from __future__ import annotations
-
 from collections import deque
 
 import msgspec

@@ -5,8 +5,6 @@ stolen token reveals only names and addresses. An attacker who can replace a tok
 gateway in another mesh. Both sides therefore display the authority's key for the operator to compare.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Annotated
 

@@ -4,8 +4,6 @@ An enrolment key is a signing key plus the authority's `Delegation` to it. Each 
 contains that delegation, so the other gateways can enforce its limits (`TrustList.refusal` and `Keyring`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """Derivation of a gateway's signing key and handshake key from the seed in its private key file."""
 
-from __future__ import annotations
-
 import hashlib
 
 import msgspec

@@ -1,7 +1,5 @@
 """Runs handshakes: sends and retransmits our hellos, and answers the hellos of other gateways."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from gossipsa.identifiers import BootId, GatewayName

@@ -15,8 +15,6 @@ A session uses the two keys from `Split`, one per direction. The nonce is the co
 with the highest bit set on TCP. The two channels thus count independently, and lost datagrams do no harm.
 """
 
-from __future__ import annotations
-
 import hashlib
 from typing import Annotated
 

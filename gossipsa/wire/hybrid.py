@@ -11,8 +11,6 @@ fits an MTU of 1,280 bytes, and a gateway without ML-KEM can answer the same hel
 header of a welcome, and is told apart by its length.
 """
 
-from __future__ import annotations
-
 from functools import cache
 
 import msgspec
@@ -56,7 +54,7 @@ def is_available() -> bool:
     """False if `cryptography` is too old, or was built with an OpenSSL that lacks ML-KEM."""
     try:
         crypto.MLKEM768PrivateKey.from_seed_bytes(bytes(SEED_BYTES))
-    except (ImportError, crypto.UnsupportedAlgorithm):
+    except ImportError, crypto.UnsupportedAlgorithm:
         return False
     return True
 

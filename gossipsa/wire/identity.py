@@ -4,8 +4,6 @@ A mesh identity binds a name, site and zone to two public keys for a validity pe
 is public: only the gateway that has the private keys can authenticate with it.
 """
 
-from __future__ import annotations
-
 from fnmatch import fnmatchcase
 from typing import Annotated
 

@@ -13,8 +13,6 @@ mesh endpoint, so an introduction includes the endpoint, signed by its gateway. 
 us connect only to endpoints that a gateway of the mesh has used.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import Meta

@@ -1,7 +1,5 @@
 """X25519 key pairs."""
 
-from __future__ import annotations
-
 import msgspec
 from nacl import bindings
 

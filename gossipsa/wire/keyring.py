@@ -1,7 +1,5 @@
 """This gateway's keys and mesh identity, the trust list, and the known identities of other gateways."""
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.errors import CallerError

@@ -9,8 +9,6 @@ Names follow the specification (sections 5 and 7.5). States are immutable, so a 
 previous state intact and cannot abort a handshake.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 
@@ -50,7 +48,7 @@ class SymmetricState(msgspec.Struct, frozen=True):
         """`MixKey` with the Diffie-Hellman result of the two keys. Raises NoiseError."""
         try:
             shared = bindings.crypto_scalarmult(private, public)
-        except (CryptoError, RuntimeError):
+        except CryptoError, RuntimeError:
             raise NoiseError("the public key has low order") from None
         return self.mix_secret(shared)
 

@@ -4,8 +4,6 @@ With these, gateways agree who closes a RADIUS session. Released tags are part o
 decoded with all other messages. Add none: a feature sends its messages in the opaque `AskGateway.body`.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import Meta

@@ -7,8 +7,6 @@ An unanswered hello is retransmitted over TCP too, and a handshake is answered o
 arrived. A session can therefore be established if either UDP or TCP works.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec

@@ -1,7 +1,5 @@
 """Ed25519 signatures (RFC 8032) with domain separation, so each is valid for only one kind of statement."""
 
-from __future__ import annotations
-
 from enum import Enum
 
 import msgspec

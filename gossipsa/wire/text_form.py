@@ -9,8 +9,6 @@ Code that adds a format must keep writing the previous one for as long as a gate
 that needs it. The files in `tests/releases/samples` must always stay readable.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import re
@@ -149,7 +147,7 @@ def _from_base64(text: str, start: int) -> bytes:
         raise TextFormError(f"line {_line(text, past_end.end() - 1)}: unexpected text after the end")
     try:
         return base64.b64decode("".join(text[start:].split()), validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise TextFormError(f"line {_line(text, len(text.rstrip()))}: the text is truncated") from None
 
 

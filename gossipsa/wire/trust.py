@@ -5,8 +5,6 @@ it trusts or by such an authority's successor. Successions stay in the list, so 
 during a key rotation can still verify the new authority after the old key is gone.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """The standard campaign, with clients that connect to service addresses and faults of those addresses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from random import Random
 

@@ -1,7 +1,5 @@
 """Hosts on one virtual LAN, each running only the core's `ServiceAddresses`."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterator
 from heapq import heappop, heappush

@@ -5,8 +5,6 @@ may send to different gateways. Nodes normally switch when the holder is gone an
 address. Faults can keep a stale neighbour entry or route, or make it flap.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from functools import partial
 from ipaddress import IPv4Network

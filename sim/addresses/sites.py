@@ -5,8 +5,6 @@ highest epoch, and see a change only after a delay. In a partition of the sites,
 nearest to it if that announces the address, and each server sees only the client routes of its own site.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import Any

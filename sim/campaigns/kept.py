@@ -4,8 +4,6 @@ A file has a line `SEED: SCHEDULE`, then one mark per line (`sim/campaigns/marks
 core makes a schedule miss its marks, `aim` finds another seed that reaches them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial

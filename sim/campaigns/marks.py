@@ -13,8 +13,6 @@ recompiles the marked functions with a probe. It can also leave a marked stateme
 statement is for.
 """
 
-from __future__ import annotations
-
 import ast
 import difflib
 import importlib

@@ -3,8 +3,6 @@
 They prepare the path while the command line is parsed, so that a long run does not fail at its end.
 """
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 from pathlib import Path

@@ -3,8 +3,6 @@
 That file holds summaries that `--record` has written. Those of one kind of campaign are added up.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from math import comb
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The summaries of test runs, one JSON line each, from which `python -m tests.report` makes its page."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 
@@ -31,7 +29,7 @@ def _git(*arguments: str) -> str:
         return subprocess.check_output(
             ["git", *arguments], cwd=root, text=True, stderr=subprocess.DEVNULL
         ).strip()
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return ""
 
 

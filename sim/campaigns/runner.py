@@ -1,7 +1,5 @@
 """Runs many seeds on several processes, then shrinks and saves the schedules that fail."""
 
-from __future__ import annotations
-
 import gc
 import multiprocessing
 import os
@@ -56,7 +54,7 @@ def _no_garbage_looked_for() -> Iterator[None]:
         gc.collect()
 
 
-Draw = Callable[[int], Schedule]
+type Draw = Callable[[int], Schedule]
 """A deterministic function from a seed to its schedule."""
 
 

@@ -1,7 +1,5 @@
 """Measures the simulator's speed in simulated seconds per CPU second, without checkers."""
 
-from __future__ import annotations
-
 import gc
 import sys
 import time

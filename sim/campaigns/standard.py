@@ -1,7 +1,5 @@
 """The standard campaign: a random schedule of faults, after which the mesh must settle in time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import replace
 from random import Random

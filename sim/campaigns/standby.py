@@ -1,7 +1,5 @@
 """Armed and unarmed standbys: the two variants of a schedule, and which path a run has taken."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from gossipsa.core.model import inputs

@@ -4,8 +4,6 @@ Start at `checker`. docs/internals/simulator.md lists the properties. `servabili
 be served at all, so that the liveness checkers do not demand the impossible.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from sim.checkers.checker import Checker, Patience, Violation

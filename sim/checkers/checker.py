@@ -1,7 +1,5 @@
 """The base classes of the checkers."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from sim.engine.observations import Observation

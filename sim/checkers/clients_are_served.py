@@ -1,7 +1,5 @@
 """Availability: every client that can be served is served."""
 
-from __future__ import annotations
-
 from gossipsa.status import ClientStatus
 from sim.checkers.checker import Checker, Patience
 from sim.checkers.servability import able_gateways

@@ -1,7 +1,5 @@
 """Convergence: in the end all gateways agree, and every client is protected again."""
 
-from __future__ import annotations
-
 from gossipsa.status import ClientStatus
 from sim.checkers.checker import Checker, Patience
 from sim.checkers.servability import able_gateways, can_be_owned

@@ -1,7 +1,5 @@
 """IKE requests are answered. A peer whose requests go unanswered eventually deletes the IKE_SA."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from sim.checkers.checker import Checker, Patience

@@ -1,7 +1,5 @@
 """Only the owner and k replicas keep a client's keys."""
 
-from __future__ import annotations
-
 from gossipsa.status import ClientStatus
 from sim.checkers.checker import Checker, Patience
 from sim.engine.virtual_clock import SECOND_NS

@@ -1,7 +1,5 @@
 """Keys are replaced after a takeover, because the former owner could still use them."""
 
-from __future__ import annotations
-
 from sim.checkers.checker import Checker, Patience
 from sim.checkers.servability import is_owned
 from sim.engine.observations import ClientConnected, ClientMoved, Observation

@@ -1,7 +1,5 @@
 """No container in the core, and no queue in front of it, grows without bound."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from itertools import islice

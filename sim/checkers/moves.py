@@ -1,7 +1,5 @@
 """Clients are moved only from a gateway that is dead, or that looks dead to the standbys."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import permutations
 

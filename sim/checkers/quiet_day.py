@@ -1,7 +1,5 @@
 """Without a fault, gossipsa leaves clients and their copies alone."""
 
-from __future__ import annotations
-
 from sim.checkers.checker import Checker, Patience
 from sim.world.cluster import Cluster
 

@@ -1,7 +1,5 @@
 """Durability: a record that k replicas acknowledged is lost only if they and the owner all die."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from gossipsa.identifiers import BootId
@@ -20,7 +18,7 @@ from sim.world.cluster import Cluster
 
 _LEAVING_NS = SECOND_NS
 """From a gateway's leave message to the end of its process."""
-_Version = tuple[int, str, int]
+type _Version = tuple[int, str, int]
 """Epoch and sequence number of a record: the higher one is newer."""
 
 

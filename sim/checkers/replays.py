@@ -1,7 +1,5 @@
 """Inbound ESP: gateways accept no modified packet, and no replay beyond the documented bound."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import OrderedDict
 

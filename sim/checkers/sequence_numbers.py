@@ -1,7 +1,5 @@
 """No sequence number or IV is used twice under one key, and no ESP is sent too early."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 
 from sim.checkers.checker import Checker, Patience

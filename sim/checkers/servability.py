@@ -1,7 +1,5 @@
 """Decides which gateways could serve a client. An outage that none could fix is no violation."""
 
-from __future__ import annotations
-
 from gossipsa.status import ClientStatus
 from sim.world.client import Client
 from sim.world.cluster import Cluster

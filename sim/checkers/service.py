@@ -1,7 +1,5 @@
 """A served client stays served: cleaning up its old records or other connections does not disturb it."""
 
-from __future__ import annotations
-
 from gossipsa.status import ClientStatus
 from sim.checkers.checker import Checker, Patience
 from sim.checkers.servability import able_gateways

@@ -1,7 +1,5 @@
 """Each service address has one holder."""
 
-from __future__ import annotations
-
 from sim.checkers.checker import RestChecker
 from sim.engine.virtual_clock import SECOND_NS
 

@@ -1,7 +1,5 @@
 """Each client has one owner."""
 
-from __future__ import annotations
-
 from gossipsa.status import ClientStatus
 from sim.checkers.checker import RestChecker
 from sim.engine.virtual_clock import MILLISECOND_NS

@@ -1,7 +1,5 @@
 """Huge pages for large simulations, which otherwise spend much of their time on page lookups."""
 
-from __future__ import annotations
-
 import ctypes
 from pathlib import Path
 

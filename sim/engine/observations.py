@@ -1,7 +1,5 @@
 """The events of a run that checkers observe, in addition to the state of the cluster."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 import msgspec

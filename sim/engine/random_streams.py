@@ -1,7 +1,5 @@
 """Independent random streams for each node, instance and purpose, so that one event shifts no others."""
 
-from __future__ import annotations
-
 import hashlib
 from random import Random
 

@@ -1,7 +1,5 @@
 """The trace of a run: a hash of all events, and readable notes of the important ones."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import Counter
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The virtual clock. Events run in order of time, and then in the order of scheduling."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from heapq import heappop, heappush
 

@@ -1,7 +1,5 @@
 """Makes one client's state wrong on its gateway, as an unknown race or another program could."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The ways in which a session is ended, and the draw of one end for a campaign's schedule."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 

@@ -1,7 +1,5 @@
 """Counts a schedule's faults, and reduces it to the few that an operator is likely to meet."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from sim.engine.random_streams import RandomStreams

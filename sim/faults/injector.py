@@ -1,7 +1,5 @@
 """Injects and repairs faults. A node is a gateway or a client, identified by its name."""
 
-from __future__ import annotations
-
 import errno
 from collections import deque
 from collections.abc import Iterable

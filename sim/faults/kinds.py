@@ -3,8 +3,6 @@
 Arguments are words. Nodes that the cluster does not have, as after shrinking, are ignored.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -29,7 +27,7 @@ from sim.world.cluster import Cluster
 from sim.world.habits import Lull, Quirk
 from sim.world.network import ALL_TRAFFIC, Traffic, Weather
 
-Words = tuple[str, ...]
+type Words = tuple[str, ...]
 
 _RETURN_MIN_MS, _RETURN_MAX_MS = 1_000, 3_600_000
 _INTERRUPTIONS = ("kill", "charon", "crash", "stall", "hang", "fail")

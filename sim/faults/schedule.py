@@ -6,8 +6,6 @@ Four gateways, five clients; then each fault: milliseconds after the warm-up, it
 how long it lasts if it ends by itself. When the last one has ended, everything is healed.
 """
 
-from __future__ import annotations
-
 import re
 
 import msgspec

@@ -4,8 +4,6 @@ Uses delta debugging (Zeller and Hildebrandt 2002) on the list of faults, then r
 Runs are deterministic, so each candidate needs only one run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 

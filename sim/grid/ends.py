@@ -1,7 +1,5 @@
 """The grid's ends of a session: each way to end one, at each event of a move or a repair."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from sim.faults.ends import EVERYWHERE, ways_to_end

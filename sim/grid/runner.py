@@ -1,7 +1,5 @@
 """Runs the grid. A row is simulated once, and forks a process at the time of each action."""
 
-from __future__ import annotations
-
 import gc
 import multiprocessing
 from collections.abc import Callable, Sequence

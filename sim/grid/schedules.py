@@ -1,7 +1,5 @@
 """The dimensions of the grid. Its one client, `c1`, is connected to `g1`."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The daemon's `Buffers` interface on a simulated host."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The daemon's `IkeDaemon` interface on a simulated host. It answers as the strongSwan adapter does."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NoReturn

@@ -1,10 +1,8 @@
 """The daemon's `Kernel` interface on a simulated host."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable, Mapping, Sequence
-from typing import NoReturn, TypeVar
+from typing import NoReturn
 
 from gossipsa.backends.kernel.backend import (
     Answer,
@@ -27,11 +25,10 @@ from sim.install.steps import Steps
 from sim.timers.timed_kernel import TimedKernel
 from sim.world.host import Host
 
-T = TypeVar("T")
-R = TypeVar("R")
 
-
-def ask_kernel(host: Host, operation: Operation, call: Callable[[Sequence[T]], R], items: Sequence[T]) -> R:
+def ask_kernel[T, R](
+    host: Host, operation: Operation, call: Callable[[Sequence[T]], R], items: Sequence[T]
+) -> R:
     """Call the host's kernel, which first refuses as many items as `refuse` faults have ordered."""
     refusals = host.refusals.get(operation)
     if operation is Operation.REPLACE_SAS:
@@ -171,7 +168,9 @@ class SimulatedKernelAdapter:
     def ike_messages(self) -> NoReturn:
         raise AssertionError("a simulated host passes IKE messages to the core itself")
 
-    async def _change(self, operation: Operation, call: Callable[[Sequence[T]], R], items: Sequence[T]) -> R:
+    async def _change[T, R](
+        self, operation: Operation, call: Callable[[Sequence[T]], R], items: Sequence[T]
+    ) -> R:
         await self._begin(operation.value)
         return ask_kernel(self._host, operation, call, items)
 

@@ -1,7 +1,5 @@
 """A minimal event loop that runs the coroutines of one simulated process on the virtual clock."""
 
-from __future__ import annotations
-
 import math
 import types
 from collections import deque
@@ -18,7 +16,7 @@ _PAUSE_POLL_NS = 5 * MILLISECOND_NS
 
 
 @types.coroutine
-def _suspend(register: Callable[[Action], object]) -> Generator[Callable[[Action], object], None, None]:
+def _suspend(register: Callable[[Action], object]) -> Generator[Callable[[Action], object]]:
     """Suspend the calling task. `register` is given the function that resumes it."""
     yield register
 

@@ -1,7 +1,5 @@
 """Faults that strike between two steps of a procedure. A step is one request to the kernel or IKE daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from types import MappingProxyType

@@ -1,7 +1,5 @@
 """The gap before each request of the reconciler, in which time passes, packets flow and faults strike."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from random import Random

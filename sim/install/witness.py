@@ -1,7 +1,5 @@
 """What the daemon's `EspWitness` tells the core with each reading of the counters, on a simulated host."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 
 from msgspec.structs import replace

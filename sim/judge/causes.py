@@ -5,8 +5,6 @@ faults by the time at which it strikes, unless the one fault has kept a message 
 have used it: state in flight, keys from behind a partition, or a request to an unrouted address.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, field

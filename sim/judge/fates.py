@@ -4,8 +4,6 @@ The checkers demand only what a gateway could have done with the records that it
 excuse, and never looks at gossipsa's state.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Runs a schedule, and tests its clients at the end."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -8,8 +8,6 @@ or drops it still counts as having it, until it dies. There are these exceptions
 - A record that a restarted owner has got back and released, until a standby has had time to entrust it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
@@ -42,7 +40,7 @@ from sim.world.ike_daemon import DaemonSession, SimulatedIkeDaemon
 from sim.world.ike_session import IkeSession
 from sim.world.process import Process
 
-Fact = IkeSpis | int | IpAddress | tuple[IkeSpis, bool] | bytes
+type Fact = IkeSpis | int | IpAddress | tuple[IkeSpis, bool] | bytes
 """An IKE_SA, a CHILD_SA by the gateway's inbound SPI, a client's address, an IKE_SA with whether its ESP
 travels in UDP, or a ticket key by its name."""
 

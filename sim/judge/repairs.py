@@ -1,7 +1,5 @@
 """Lists each use of the backstop in a run, so that it hides no bug."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The timeline of a run: its faults, and each client's owners, epochs and moves."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Every alarm, repair and automatic move has a cause in the schedule."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The true ages of all SAs of a cluster, whichever gateways have had them since."""
 
-from __future__ import annotations
-
 from gossipsa.ipsec.security_association import IkeSpis
 from sim.checkers import Checker, Patience
 from sim.engine.observations import Milestone, MilestoneReached, Observation

@@ -1,7 +1,5 @@
 """Draws the schedules of ordinary life: scaled lifetimes, what clients do, and an operator's work."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from random import Random
 

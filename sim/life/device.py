@@ -1,7 +1,5 @@
 """A user's device, which outlasts its connections. It does everything twice: at the mesh, and as a twin."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import permutations
 

@@ -1,7 +1,5 @@
 """The entries that only a schedule with lifetimes can have, and how a client's entries reach its twin."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 

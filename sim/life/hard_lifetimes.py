@@ -1,7 +1,5 @@
 """No key is used beyond its hard lifetime, counted from its negotiation."""
 
-from __future__ import annotations
-
 from sim.checkers import Checker, Patience
 from sim.engine.observations import EspAccepted, EspSent, EventReported, Observation
 from sim.engine.virtual_clock import SECOND_NS

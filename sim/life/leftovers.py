@@ -1,7 +1,5 @@
 """Nothing stays on a gateway that no session needs."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 

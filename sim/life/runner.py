@@ -1,7 +1,5 @@
 """Runs a schedule with lifetimes beside a plain gateway, and judges it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from functools import partial

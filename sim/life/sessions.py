@@ -1,7 +1,5 @@
 """A client keeps its session as long as its twin does, and not much longer once it has gone."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from sim.addresses.service_cluster import ServiceCluster

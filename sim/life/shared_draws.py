@@ -12,8 +12,6 @@ Latencies are draws too. If a rekey by charon's own timer crosses the client's r
 A request that charon could not have made at that age is not repeated, and neither is the end of an IKE_SA.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 

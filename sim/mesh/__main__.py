@@ -1,7 +1,5 @@
 """`python -m sim.mesh EXPERIMENT`: measure the speed and cost of membership, with up to 1,000 members."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 

@@ -3,8 +3,6 @@
 All members verify the same signatures, so the results are cached to keep large meshes fast.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 from nacl.exceptions import BadSignatureError
@@ -27,7 +25,7 @@ def _sign(key: SigningKey, statement: bytes) -> bytes:
 def _is_signed(public: bytes, statement: bytes, signature: bytes) -> bool:
     try:
         VerifyKey(public).verify(statement, signature)
-    except (BadSignatureError, ValueError, TypeError):
+    except BadSignatureError, ValueError, TypeError:
         return False
     return True
 

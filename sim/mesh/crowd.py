@@ -1,7 +1,5 @@
 """Members that compete for a few processors. Each packet and timer takes CPU time."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Measures how long the first member, and then all members, take to declare a dead member failed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Helpers for the experiments: a settled mesh with several sites, and result formatting."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from statistics import median

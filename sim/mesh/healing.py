@@ -1,7 +1,5 @@
 """Measures how long a mesh takes to detect a partition into halves, and to recover after it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 

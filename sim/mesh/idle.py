@@ -1,7 +1,5 @@
 """Measures the membership traffic of each member in an idle mesh."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """A deterministic network of members on a virtual clock: loss, partitions, pauses, deaths, restarts."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
@@ -25,7 +23,7 @@ FIRST_ADDRESS = ip_address("10.0.0.1")
 WAITING_MAX = 512
 """Packets that the socket of a paused host holds, each way."""
 
-Latency = Callable[[GatewayName, GatewayName], float]
+type Latency = Callable[[GatewayName, GatewayName], float]
 """Milliseconds one way."""
 
 STREAM_TIMEOUT_NS = 200 * MILLISECOND_NS

@@ -1,7 +1,5 @@
 """Places members at sites on a map, and derives the latencies between them."""
 
-from __future__ import annotations
-
 from math import hypot, sqrt
 from random import Random
 

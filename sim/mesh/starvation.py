@@ -12,8 +12,6 @@ hosts, so only the ratios are comparable.
 "Plain SWIM" is our own core with memberlist's timing, and with Lifeguard's and our extensions disabled.
 """
 
-from __future__ import annotations
-
 import multiprocessing
 import sys
 from collections.abc import Callable, Sequence

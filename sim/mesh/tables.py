@@ -1,7 +1,5 @@
 """All experiments by name, as tables."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 from rich.table import Table

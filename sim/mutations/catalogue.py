@@ -1,7 +1,5 @@
 """The planted bugs, in the core, the wire format, the driver and the client."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial

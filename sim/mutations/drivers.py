@@ -1,7 +1,5 @@
 """Bugs planted around the reconciler, in the driver and in the client. Each gets one thing wrong."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, ClassVar
 
@@ -31,7 +29,7 @@ from sim.world.client import Client
 from sim.world.driver import Driver
 from sim.world.ike_daemon import DaemonSession
 
-_AsUsual = Callable[[], Awaitable[None]]
+type _AsUsual = Callable[[], Awaitable[None]]
 
 
 class _WrongNumbers(Driver):

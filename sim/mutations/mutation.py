@@ -1,7 +1,5 @@
 """A planted bug, and the search for a seed that shows it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
@@ -18,7 +16,7 @@ SEEDS_MAX = 24
 _UNLESS_STATED = "0 defer off; 0 arm off; 0 timers short"
 """Most bugs are in the installation of a single client. Short timers let the checkers give up sooner."""
 
-Planted = Callable[[], AbstractContextManager[Mapping[str, Any]]]
+type Planted = Callable[[], AbstractContextManager[Mapping[str, Any]]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

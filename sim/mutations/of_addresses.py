@@ -1,7 +1,5 @@
 """Planted bugs that concern service addresses: duplicate holders, and late or lost addresses."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Planted bugs of armed standbys and their group takeovers."""
 
-from __future__ import annotations
-
 from gossipsa.core.failover.hot_standby.arming import Armed, Arming, Stage
 from gossipsa.core.failover.hot_standby.bursts import Burst
 from sim.mutations.mutation import Mutation, patched

@@ -1,7 +1,5 @@
 """Planted bugs that look like known causes, or that a repair covers up."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """The table of planted bugs: which checker found each, and after how many seeds."""
 
-from __future__ import annotations
-
 import multiprocessing
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial

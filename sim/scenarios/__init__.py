@@ -3,8 +3,6 @@
 Start at `scenario`. The scripts are in `kills`, `daemons`, `partitions`, `planned` and `storms`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from types import MappingProxyType
 

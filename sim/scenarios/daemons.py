@@ -1,7 +1,5 @@
 """Scenarios in which a daemon or the mesh link fails on a running host. No client may move."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from gossipsa.core.model.settings import TakeoverSettings

@@ -1,7 +1,5 @@
 """Scenarios in which hosts lose power."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from sim.checkers import Patience

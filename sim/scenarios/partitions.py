@@ -1,7 +1,5 @@
 """Scenarios with network partitions, and with gateways that only look dead."""
 
-from __future__ import annotations
-
 from sim.checkers import Patience
 from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
 from sim.scenarios.scenario import Scenario, Stage

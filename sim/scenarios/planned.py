@@ -1,7 +1,5 @@
 """Scenarios with switchovers. No client may be lost, whichever gateway dies in the middle."""
 
-from __future__ import annotations
-
 from gossipsa.core.model.settings import TakeoverSettings
 from sim.checkers import Patience
 from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS

@@ -1,7 +1,5 @@
 """Defines a scenario and runs it."""
 
-from __future__ import annotations
-
 import traceback
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Scenarios with many overlapping faults, and with sequence numbers that are nearly exhausted."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from sim.checkers import Patience

@@ -1,7 +1,5 @@
 """The standard campaign with clients that store tickets."""
 
-from __future__ import annotations
-
 from sim.campaigns.standard import draw_faults
 from sim.engine.random_streams import RandomStreams
 from sim.faults.ends import with_end

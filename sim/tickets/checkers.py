@@ -1,7 +1,5 @@
 """The checkers that apply only to runs with tickets."""
 
-from __future__ import annotations
-
 from sim.checkers import Checker, Patience
 from sim.engine.observations import ClientMoved, EspSent, Observation
 from sim.engine.virtual_clock import SECOND_NS

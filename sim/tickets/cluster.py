@@ -1,7 +1,5 @@
 """A cluster whose clients run the client agent, which stores their tickets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from gossipsa.agent.connection import Connection

@@ -1,7 +1,5 @@
 """An attacker who records what client agents send, and sends forged datagrams to gateways."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from gossipsa.core.model.ticket_datagrams import ClearMessage, TicketDatagram, open_clear, peek_datagram

@@ -1,7 +1,5 @@
 """Planted bugs in failover by ticket. They run in meshes without replicas."""
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.core.failover.coordinator import Coordinator

@@ -1,7 +1,5 @@
 """The time settings of a connection and its child, with swanctl's names and defaults. All are in seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, fields
 

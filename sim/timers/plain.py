@@ -1,7 +1,5 @@
 """One gateway that runs strongSwan without gossipsa."""
 
-from __future__ import annotations
-
 from sim.world.cluster import Cluster
 from sim.world.host import Host
 

@@ -1,7 +1,5 @@
 """What the model's charon does to one client, without gossipsa."""
 
-from __future__ import annotations
-
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId
 from sim.engine.observations import ClientForgotten, Milestone, MilestoneReached, Observation

@@ -1,7 +1,5 @@
 """A model of the daemon's `ReauthenticationTask`, which needs trio and VICI and so cannot run here."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from sim.engine.virtual_clock import SECOND_NS

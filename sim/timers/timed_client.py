@@ -1,7 +1,5 @@
 """A client with timers of its own, which ends its session when it gives a request up."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from random import Random
 from typing import Any

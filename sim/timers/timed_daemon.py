@@ -1,7 +1,5 @@
 """A gateway's IKE daemon whose sessions have timers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """A simulated kernel whose SAs can have time limits. The limits outlive the IKE daemon that set them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial

@@ -5,8 +5,6 @@ and is dropped if it finds none, or a passive one. An activation starts the IKE_
 import does the same for the time limits of its CHILD_SAs. An imported CHILD_SA gets no inactivity job.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """The campaign in which tracked checks fail."""
 
-from __future__ import annotations
-
 from sim.campaigns.standard import FAULTS_MS, draw_faults
 from sim.engine.random_streams import RandomStreams
 from sim.faults.ends import with_end

@@ -1,7 +1,5 @@
 """The promises of health tracking."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from itertools import permutations

@@ -1,7 +1,5 @@
 """The two checks that every simulated gateway tracks, and the faults that make them fail."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from random import Random

@@ -1,7 +1,5 @@
 """Bugs in health tracking, each with the promise that it breaks."""
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.core.drain import Drain

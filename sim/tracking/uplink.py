@@ -1,7 +1,5 @@
 """A gateway's outer cable, and the daemon's check of it."""
 
-from __future__ import annotations
-
 from gossipsa.core.model.inputs import UplinkChecked
 from sim.engine.virtual_clock import MILLISECOND_NS
 from sim.world.cluster import Cluster

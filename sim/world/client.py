@@ -4,8 +4,6 @@ It follows any authenticated address update with the expected message ID, from a
 SAs accordingly. It never looks for another gateway by itself. When it roams, it notifies its gateway.
 """
 
-from __future__ import annotations
-
 from random import Random
 from typing import Protocol
 

@@ -4,8 +4,6 @@ Inner traffic is routed in the worst possible way: every gateway whose kernel ha
 packets for that client, regardless of routes.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace

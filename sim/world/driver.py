@@ -5,8 +5,6 @@ The driver only lets each batch take a random time. If the process dies, a step 
 keeps whatever it had changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 

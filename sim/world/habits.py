@@ -1,7 +1,5 @@
 """The kinds of client. The seed decides which kind each client is."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from ipaddress import IPv4Address

@@ -3,8 +3,6 @@
 Either daemon can die alone, and the kernel then keeps its SAs. A power cut loses everything but the disk.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import OrderedDict, deque
 from collections.abc import Callable, Mapping

@@ -3,8 +3,6 @@
 It starts at any value, can drift and jump forward, and stops while the host is suspended. It never goes back.
 """
 
-from __future__ import annotations
-
 from sim.engine.virtual_clock import VirtualClock
 
 _MILLION = 1_000_000

@@ -1,7 +1,5 @@
 """A gateway's simulated IKE daemon, which behaves like charon as far as gossipsa can observe."""
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator
 from random import Random

@@ -1,7 +1,5 @@
 """A host's packet filter for `FreezeIke`. Like the real one, it outlives gossipsa and expires by itself."""
 
-from __future__ import annotations
-
 from gossipsa.core.model.effects import FreezeIke
 from gossipsa.identifiers import IpAddress
 from gossipsa.ikev2.errors import IkeMessageError

@@ -5,8 +5,6 @@ request from any source gets the cached response, and unexpected message IDs are
 is passive, and ignores everything until it is activated.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

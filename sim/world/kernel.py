@@ -1,7 +1,5 @@
 """A simulated kernel: the in-memory SAD, with extra access for checkers and faults."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache

@@ -4,8 +4,6 @@ The NAT maps a client to a different address for each gateway, admits only repli
 30 s without outbound traffic. With `has_agents`, each client runs the client agent.
 """
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 from gossipsa.agent.connection import Connection

@@ -1,7 +1,5 @@
 """The authority of a simulated mesh, which issues the gateways' mesh identities."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

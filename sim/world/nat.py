@@ -1,7 +1,5 @@
 """The NAT in front of one client."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from gossipsa.identifiers import IpAddress

@@ -5,8 +5,6 @@ real sealed CREATE_CHILD_SA messages, simplified: the SA payload holds the new S
 traffic selectors travel, and the Diffie-Hellman value is a hash of both KE payloads.
 """
 
-from __future__ import annotations
-
 import hashlib
 from ipaddress import IPv4Address
 from random import Random

@@ -4,8 +4,6 @@ Datagrams can be lost, delayed, duplicated or corrupted. Payloads are never insp
 of traffic between some nodes, in one direction.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ its overdue timer, as the real run loop does. A slow process takes a fixed time 
 inputs that wait together are handled in one run of the core, except for datagrams.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sequence
 from random import Random

@@ -1,7 +1,5 @@
 """The limit of charon's IV generator for AES-GCM and other counter modes."""
 
-from __future__ import annotations
-
 from gossipsa.ipsec.security_association import IkeSpis
 
 

@@ -4,8 +4,6 @@ Each signature is verified once for all gateways, and each X25519 secret is comp
 only makes runs faster. The core sees the same results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """`gossipsa client`, as its user meets it."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

@@ -1,7 +1,5 @@
 """Real cores, and clients behind NATs that give them another address towards every gateway."""
 
-from __future__ import annotations
-
 from sim.checkers import NoSendingBeforeAnswer, NumbersAreUsedOnce, Patience
 from sim.engine.virtual_clock import SECOND_NS
 from sim.world.cluster import ClusterSettings

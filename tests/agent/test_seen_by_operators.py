@@ -1,7 +1,5 @@
 """What a gateway's commands say of clients behind a NAT."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

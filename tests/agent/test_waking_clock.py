@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import trio
 
 from gossipsa.agent.waking_clock import WakingTimer, waking_ns

@@ -30,8 +30,6 @@ The first eight need root. Raw results stay in the directory of results. If a ta
 run, and the exit status is 1.
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import sys

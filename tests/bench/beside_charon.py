@@ -5,8 +5,6 @@ adapter works on a real charon, in the batches of the daemon. The clients are in
 without ESP in the kernel charon would keep those in lists of its own, and these would be what is measured.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import sys

@@ -4,8 +4,6 @@ Each measurement runs in a network namespace of its own. The owner is a real dae
 SAs are in the in-memory kernel, so that no ESP is needed, but the connections and their entries are real.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import runpy

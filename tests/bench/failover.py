@@ -1,7 +1,5 @@
 """The `failover` table: gossipsa beside a VRRP pair and plain reconnection."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import statistics

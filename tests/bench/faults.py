@@ -1,7 +1,5 @@
 """The `faults` table: cells of the fault matrix with gossipsa and with keepalived, on the same pair."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import tempfile

@@ -1,7 +1,5 @@
 """Clients moved to another gateway, against the same clients connecting anew, in one lab run each."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

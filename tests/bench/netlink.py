@@ -1,7 +1,5 @@
 """Times gossipsa's own netlink encoders and decoders against pyroute2's, on the same messages."""
 
-from __future__ import annotations
-
 import time
 import timeit
 from collections.abc import Callable, Iterator

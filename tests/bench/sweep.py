@@ -4,8 +4,6 @@ It runs in a network namespace and needs no ESP. The check of SAs makes no reque
 listing from which the sequence numbers are read.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The `tunnels` table: the takeover of route-based tunnels, against as many policy-based ones."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

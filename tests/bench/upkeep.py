@@ -1,7 +1,5 @@
 """The `upkeep` table: very many invented clients on real kernels and charons, one lab run for each number."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

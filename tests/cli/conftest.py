@@ -1,7 +1,5 @@
 """What the commands run against: a configuration file, an authority, or a host with charon."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path

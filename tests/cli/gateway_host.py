@@ -1,7 +1,5 @@
 """A gateway as its operator left it, in a network namespace, with strongSwan's files in a directory."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 import time

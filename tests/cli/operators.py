@@ -1,7 +1,5 @@
 """Runs commands as an operator types them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

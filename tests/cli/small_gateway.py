@@ -1,7 +1,5 @@
 """A gateway's key files and admin socket, for commands that need no whole daemon."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import threading

@@ -1,7 +1,5 @@
 """The help of every command, the suggestions for mistyped words, and the manual pages."""
 
-from __future__ import annotations
-
 import argparse
 import runpy
 import shlex

@@ -1,7 +1,5 @@
 """The entry point: exit statuses, and which modules it loads."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

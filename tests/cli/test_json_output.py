@@ -1,7 +1,5 @@
 """`--json`: every field that a command prints is described in docs/reference/json.md, and keeps its name."""
 
-from __future__ import annotations
-
 import json
 import time
 from pathlib import Path

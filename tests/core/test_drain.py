@@ -1,7 +1,5 @@
 """A gateway is emptied as long as there is a reason, whoever has it."""
 
-from __future__ import annotations
-
 from gossipsa.core.drain import Drain, DrainReason
 
 ABSENCE_NS = 10

@@ -1,7 +1,5 @@
 """Timers against a plain dictionary."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

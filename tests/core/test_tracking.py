@@ -1,7 +1,5 @@
 """The damping of tracked checks, and the metadata that publishes them."""
 
-from __future__ import annotations
-
 from gossipsa.core.model.effects import RecheckLinks, Report
 from gossipsa.core.model.inputs import TrackResult, TrackResults
 from gossipsa.core.model.outbox import Outbox

@@ -1,7 +1,5 @@
 """Lines that somebody writes, and that a test waits for."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Sockets on this host for tests."""
 
-from __future__ import annotations
-
 import socket
 from ipaddress import IPv4Address
 

@@ -1,7 +1,5 @@
 """A kernel and an IKE daemon that keep a record, and a client whose packets try to get out all the time."""
 
-from __future__ import annotations
-
 import errno
 import ipaddress
 from collections.abc import Awaitable, Callable, Sequence

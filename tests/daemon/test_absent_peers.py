@@ -1,7 +1,5 @@
 """`members` and `rehearse` on real daemons, in the cases where some gateway cannot answer."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections import Counter

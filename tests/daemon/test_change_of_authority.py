@@ -1,7 +1,5 @@
 """One authority gives way to another while two daemons run, by the commands that an operator types."""
 
-from __future__ import annotations
-
 import os
 import time
 from pathlib import Path

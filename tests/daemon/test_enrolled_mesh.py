@@ -1,7 +1,5 @@
 """Daemons on loopback whose identities come from enrolment keys."""
 
-from __future__ import annotations
-
 import os
 import time
 from functools import partial

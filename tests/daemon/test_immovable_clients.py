@@ -1,7 +1,5 @@
 """Daemons find out which clients nobody could take over, and say so while those live."""
 
-from __future__ import annotations
-
 import os
 from ipaddress import IPv4Address
 

@@ -1,7 +1,5 @@
 """SAs for binding updates lead to the home address of a mobile node, wherever its IKE daemon is."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Address
 from random import Random
 

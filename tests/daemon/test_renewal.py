@@ -1,7 +1,5 @@
 """Identities are renewed while three daemons run, by the two commands that an operator types."""
 
-from __future__ import annotations
-
 import base64
 import os
 import time

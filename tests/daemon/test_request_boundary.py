@@ -1,7 +1,5 @@
 """A request or connection that fails ends only itself."""
 
-from __future__ import annotations
-
 import errno
 import json
 import resource

@@ -1,7 +1,5 @@
 """examples/observer, a member that shares no code with the daemon, in a mesh of real daemons on loopback."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """examples/observer takes demo clients over from a killed gossipsa, and gossipsa takes them back."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

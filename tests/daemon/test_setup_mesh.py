@@ -1,7 +1,5 @@
 """Years in the life of a mesh from `gossipsa setup`: real daemons on loopback, with an advanced clock."""
 
-from __future__ import annotations
-
 import io
 import os
 import re

@@ -1,7 +1,5 @@
 """Three daemons in one process on loopback, with in-memory kernels: everything is real but the hosts."""
 
-from __future__ import annotations
-
 import base64
 import io
 import os

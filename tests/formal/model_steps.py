@@ -1,7 +1,5 @@
 """Whether a model goes from one step to the next as the table of the code does."""
 
-from __future__ import annotations
-
 import re
 
 

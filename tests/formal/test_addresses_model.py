@@ -1,7 +1,5 @@
 """The model of service addresses has the steps of the code, comes to one holder, and needs all its rules."""
 
-from __future__ import annotations
-
 import pytest
 
 from formal.spin import ADDRESSES, search

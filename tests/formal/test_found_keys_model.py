@@ -1,7 +1,5 @@
 """The model of keys that an adopted record lacks holds in every state, and needs every one of its rules."""
 
-from __future__ import annotations
-
 import pytest
 
 from formal.spin import FOUND_KEYS, search

@@ -1,7 +1,5 @@
 """The model of presumed ownership holds in every state, and needs every one of its rules."""
 
-from __future__ import annotations
-
 import pytest
 
 from formal.spin import PRESUMPTION, search

@@ -1,7 +1,5 @@
 """The model of takeover has the steps of the code, holds in every state, and needs every one of its rules."""
 
-from __future__ import annotations
-
 import pytest
 
 from formal.spin import TAKEOVER, search

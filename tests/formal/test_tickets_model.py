@@ -1,7 +1,5 @@
 """The model of clients that go on by their tickets holds in every state, and needs every one of its rules."""
 
-from __future__ import annotations
-
 import pytest
 
 from formal.spin import TICKETS, search

@@ -4,8 +4,6 @@ A long one can be had in pieces: with `--resume` each call goes on where the las
 first, and ends after `--total-seconds`.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib.util
 import logging

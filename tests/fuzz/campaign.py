@@ -1,7 +1,5 @@
 """A campaign against one target: guided by coverage with atheris, or many times faster by mutation alone."""
 
-from __future__ import annotations
-
 import dataclasses
 import sys
 import time

@@ -1,7 +1,5 @@
 """What the helper beside a client reads: answers of gateways, its configuration, and its own report."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from ipaddress import IPv4Address, IPv6Address

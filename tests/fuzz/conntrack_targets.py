@@ -1,7 +1,5 @@
 """The kernel's messages about connection tracking entries."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 

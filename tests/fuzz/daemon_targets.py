@@ -1,7 +1,5 @@
 """What comes from this host: charon, the kernel, the operator and his files."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -1,7 +1,5 @@
 """What operators paste: requests of gateways, tokens to join with, and files of several identities."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import IPv4Address
 

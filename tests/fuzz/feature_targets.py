@@ -1,7 +1,5 @@
 """What the features history, drift and leases read from other gateways and from disk."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """What the guards read: client networks from other gateways and from disk."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.daemon.features.guards.formats import decode_answer, decode_saved

@@ -1,7 +1,5 @@
 """What clients, and whoever pretends to be one, send: IKE messages and ESP packets."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from functools import partial

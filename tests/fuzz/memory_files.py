@@ -1,7 +1,5 @@
 """Where targets write what the product reads as a file."""
 
-from __future__ import annotations
-
 import tempfile
 from functools import cache
 from pathlib import Path

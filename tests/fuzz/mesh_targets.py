@@ -1,7 +1,5 @@
 """What other gateways and strangers send: sealed bytes, handshakes, messages, frames of streams."""
 
-from __future__ import annotations
-
 import importlib
 import pkgutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Turns valid input into input that is almost valid."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from random import Random
 from typing import Any
@@ -128,7 +126,7 @@ class Mutator:
         try:
             tree = msgspec.msgpack.decode(data)
             return msgspec.msgpack.encode(self._changed(tree))
-        except (msgspec.MsgspecError, ValueError, OverflowError, RecursionError, TypeError):
+        except msgspec.MsgspecError, ValueError, OverflowError, RecursionError, TypeError:
             return data
 
     def _changed(self, value: Any) -> Any:

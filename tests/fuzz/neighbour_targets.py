@@ -1,7 +1,5 @@
 """What the neighbour proxy reads from the LAN: ARP requests and neighbour solicitations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 

@@ -1,7 +1,5 @@
 """What RADIUS accounting reads: packets, the kernel's SA notifications, sessions and the session file."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.backends.kernel.backend import SaId

@@ -1,7 +1,5 @@
 """All targets, by name; and what looks like a decoder and is none."""
 
-from __future__ import annotations
-
 from functools import cache
 
 from tests.fuzz import (

@@ -1,7 +1,5 @@
 """What rtnetlink says about links, addresses, routes, rules and neighbours."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from socket import AF_INET

@@ -1,7 +1,5 @@
 """Valid values of any type that travels, made from its declaration: new messages need no new samples."""
 
-from __future__ import annotations
-
 import contextlib
 from enum import Enum
 from ipaddress import IPv4Address, IPv6Address

@@ -1,7 +1,5 @@
 """What `gossipsa init` reads and edits: the operator's files and options."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """How many executions each target has had over several campaigns, in a file beside their findings."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

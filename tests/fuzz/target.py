@@ -1,7 +1,5 @@
 """What a fuzzing engine has to know of one decoder."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum, auto

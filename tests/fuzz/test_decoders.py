@@ -1,7 +1,5 @@
 """Mutated input raises nothing but what a decoder declares, and costs no more memory than it may."""
 
-from __future__ import annotations
-
 import tracemalloc
 from random import Random
 

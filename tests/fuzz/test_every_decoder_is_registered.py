@@ -1,7 +1,5 @@
 """A decoder that nobody fuzzes fails the build: the search below finds it in the source."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

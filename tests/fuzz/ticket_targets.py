@@ -1,7 +1,5 @@
 """What gateways and helpers of clients read about tickets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import IPv4Address
 from random import Random

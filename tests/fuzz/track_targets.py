@@ -1,7 +1,5 @@
 """What the checks of `[track]` read: ICMP packets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 

@@ -1,7 +1,5 @@
 """What authorities sign: identities, requests for them, trust lists, and their text forms."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.errors import CallerError, PeerError

@@ -1,7 +1,5 @@
 """What failover drills read: captured packets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """What bounds everything that a core holds, whatever others send."""
 
-from __future__ import annotations
-
 from gossipsa.core.conntrack.table import FLOWS_MAX
 from gossipsa.core.failover.state.client_contexts import REMEMBERED_MAX
 from gossipsa.core.inspection import history

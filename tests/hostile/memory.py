@@ -1,7 +1,5 @@
 """How large everything is that a core holds: containers found by walking its objects."""
 
-from __future__ import annotations
-
 from collections import Counter, OrderedDict, deque
 from collections.abc import Iterator
 from types import FunctionType, MethodType, ModuleType

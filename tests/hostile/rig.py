@@ -3,8 +3,6 @@
 The others hold genuine keys: what they send is sealed as it should be, and only its content is hostile.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from ipaddress import IPv4Address
 from random import Random

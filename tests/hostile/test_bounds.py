@@ -1,7 +1,5 @@
 """The table of bounds is about containers that there are."""
 
-from __future__ import annotations
-
 import tracemalloc
 from random import Random
 

@@ -1,7 +1,5 @@
 """Clocks that jump: the wall clock means nothing, the monotonic one may do what it should not."""
 
-from __future__ import annotations
-
 import io
 import json
 import time

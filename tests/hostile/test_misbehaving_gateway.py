@@ -1,7 +1,5 @@
 """A gateway of the mesh with genuine keys and no manners: no crash, no growth, nobody is failed by it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import IPv4Address
 from random import Random

@@ -1,7 +1,5 @@
 """Whoever has no key, or only copies of what others sent: nothing they send gets in, and nobody is failed."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Identities look as in strongSwan's own listings."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

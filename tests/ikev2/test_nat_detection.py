@@ -1,7 +1,5 @@
 """What a client finds that is called to another address: the NATs that were there before, and no others."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from random import Random
 

@@ -1,7 +1,5 @@
 """Keys and messages against a recording of real daemons and a real kernel."""
 
-from __future__ import annotations
-
 from collections import Counter
 from ipaddress import IPv4Address, IPv6Address
 

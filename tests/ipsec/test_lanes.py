@@ -1,7 +1,5 @@
 """Lanes: however grants, takeovers and crashes fall, no two boots may use one number."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -100,7 +100,7 @@ class Capture:
         self._path = path
         self._tcpdump = Tcpdump(namespace, interface, path, " and not host ".join((f"({_FILTER})", *without)))
 
-    def stop(self) -> "Packets":
+    def stop(self) -> Packets:
         """End the capture and return what it holds.
 
         Raises:

@@ -27,7 +27,7 @@ class ClientHelper:
         self._log = lab.results / "client-helper.log"
         self._process: Fork | None = None
 
-    def __enter__(self) -> "ClientHelper":
+    def __enter__(self) -> ClientHelper:
         words = ["client", "--config", str(self._configuration)]
         self._process = fork_module(topology.CLIENT.name, "gossipsa", words, output=self._log)
         return self

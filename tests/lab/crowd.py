@@ -59,7 +59,7 @@ class Crowd:
         self._udp = socket_in(topology.CLIENT.name, _open)
         self._thread = threading.Thread(target=self._answer, daemon=True)
 
-    def __enter__(self) -> "Crowd":
+    def __enter__(self) -> Crowd:
         self._thread.start()
         return self
 

@@ -49,7 +49,7 @@ class DebianRoot:
     name: str
     suite: str
     packages: tuple[str, ...] = PACKAGES
-    base: "DebianRoot | None" = None
+    base: DebianRoot | None = None
     script: str = ""
 
     @property

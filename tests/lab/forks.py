@@ -17,20 +17,10 @@ import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-_DAEMON = (
-    "gossipsa.cli.system.running",
-    "gossipsa.cli.commands",
-    "gossipsa.daemon.main",
-    "gossipsa.daemon.doctor.examine",
-    "gossipsa.backends.ha_guard.protection",
-    "gossipsa.backends.kernel.xfrm.kernel",
-    "gossipsa.backends.kernel.xfrm.preload",
-    "gossipsa.backends.strongswan.adapter",
-    "gossipsa.backends.addresses.backend",
-)
-"""Imported late by the daemon itself."""
+from gossipsa.daemon.process.lazy_imports import resolve_lazy_imports
+
+_DAEMON = ("gossipsa.cli.system.running", "gossipsa.cli.commands", "gossipsa.daemon.main")
 _LIBC = ctypes.CDLL(None, use_errno=True)
-_CLONE_NEWNS, _CLONE_NEWNET = 0x00020000, 0x40000000
 _MS_REC, _MS_SLAVE = 0x4000, 1 << 19
 _MNT_DETACH = 2
 _PROT_READ, _PROT_WRITE, _PROT_EXEC = 1, 2, 4
@@ -79,6 +69,7 @@ class Fork:
 def import_daemon() -> None:
     for name in _DAEMON:
         importlib.import_module(name)
+    resolve_lazy_imports()
 
 
 def is_other_release(module: str) -> bool:
@@ -147,8 +138,8 @@ def fork_module(
 def _enter(namespace: str) -> None:
     """As `ip netns exec` does."""
     descriptor = os.open(f"/run/netns/{namespace}", os.O_RDONLY)
-    check(_LIBC.setns(descriptor, _CLONE_NEWNET))
-    check(_LIBC.unshare(_CLONE_NEWNS))
+    os.setns(descriptor, os.CLONE_NEWNET)
+    os.unshare(os.CLONE_NEWNS)
     check(_LIBC.mount(b"", b"/", b"none", _MS_SLAVE | _MS_REC, None))
     _LIBC.umount2(b"/sys", _MNT_DETACH)
     check(_LIBC.mount(namespace.encode(), b"/sys", b"sysfs", 0, None))

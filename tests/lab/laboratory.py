@@ -145,7 +145,7 @@ class Laboratory:
         self.inner_routes = InnerRoutes(topology.GATEWAYS)
         self.nodes: dict[str, GossipsaNode] = {}
 
-    def __enter__(self) -> "Laboratory":
+    def __enter__(self) -> Laboratory:
         return self
 
     def __exit__(

@@ -4,19 +4,12 @@ A socket belongs to the namespace in which it was made, whoever uses it later. S
 enters the namespace, makes the socket and ends.
 """
 
-import ctypes
 import os
 import threading
 from collections.abc import Callable
-from typing import TypeVar
-
-Sockets = TypeVar("Sockets")
-
-_CLONE_NEWNET = 0x40000000
-_LIBC = ctypes.CDLL(None, use_errno=True)
 
 
-def socket_in(namespace: str, make: Callable[[], Sockets]) -> Sockets:
+def socket_in[Sockets](namespace: str, make: Callable[[], Sockets]) -> Sockets:
     """Return the sockets that `make` creates while its thread is in the namespace.
 
     Raises:
@@ -29,8 +22,7 @@ def socket_in(namespace: str, make: Callable[[], Sockets]) -> Sockets:
         try:
             descriptor = os.open(f"/run/netns/{namespace}", os.O_RDONLY)
             try:
-                if _LIBC.setns(descriptor, _CLONE_NEWNET) != 0:
-                    raise OSError(ctypes.get_errno(), f"cannot enter {namespace}")
+                os.setns(descriptor, os.CLONE_NEWNET)
             finally:
                 os.close(descriptor)
             made.append(make())

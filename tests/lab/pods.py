@@ -18,7 +18,7 @@ from tests.lab.waiting import wait_until
 MANIFESTS = Path(__file__).resolve().parents[2] / "examples/kubernetes"
 _CGROUPS = Path("/sys/fs/cgroup")
 _TIMEOUT_S = 120
-Objects = Mapping[str, Mapping[str, str]]
+type Objects = Mapping[str, Mapping[str, str]]
 """ConfigMaps and Secrets by name, each with its files by key."""
 
 

@@ -126,7 +126,7 @@ class Charon:
         try:
             with self.vici() as vici:
                 vici.request("version")
-        except (OSError, ViciError):
+        except OSError, ViciError:
             return False
         return True
 

@@ -29,7 +29,7 @@ class ViciClient:
         self._socket.settimeout(timeout_s)
         self._socket.connect(str(path))
 
-    def __enter__(self) -> "ViciClient":
+    def __enter__(self) -> ViciClient:
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -6,8 +6,6 @@ daemons, and what they say to each other. What stands in: systemd, apt, ssh and 
 the in-memory kernel. The commands run as root on this machine, so `check_command` limits what they may be.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

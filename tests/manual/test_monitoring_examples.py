@@ -1,7 +1,5 @@
 """The alert rules and the dashboard: what Prometheus says of them, and whether they ask for what there is."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

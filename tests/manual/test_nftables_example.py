@@ -1,7 +1,5 @@
 """The nftables file as operators use it: loaded, changed, loaded again. In a network namespace of its own."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

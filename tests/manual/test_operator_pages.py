@@ -1,7 +1,5 @@
 """Runs the commands of the operator pages on a mesh of real daemons, in the order of each page."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

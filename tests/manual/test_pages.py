@@ -1,7 +1,5 @@
 """The configuration fragments in the manual are valid, and its commands are run by some test."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from tests.protocol_tables import PAGE, page
 
 

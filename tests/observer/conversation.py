@@ -3,8 +3,6 @@
 `python -m tests.observer.conversation` records the page; the test decodes it again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import os

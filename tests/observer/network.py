@@ -1,7 +1,5 @@
 """Observers among themselves, on a virtual clock: no gateway, no socket."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable
 from random import Random

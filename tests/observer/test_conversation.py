@@ -1,7 +1,5 @@
 """The recorded conversation is what both implementations read in it."""
 
-from __future__ import annotations
-
 import msgspec
 
 from examples.observer.identity import Keys

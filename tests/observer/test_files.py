@@ -1,7 +1,5 @@
 """The files that `gossipsa genkey` and `gossipsa authority` make are all that an observer needs."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

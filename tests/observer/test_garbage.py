@@ -1,7 +1,5 @@
 """Whatever arrives, from strangers or from members, an observer goes on."""
 
-from __future__ import annotations
-
 import time
 from random import Random
 

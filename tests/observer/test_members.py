@@ -1,7 +1,5 @@
 """What a member owes the others, also where no gateway of ours would help it out."""
 
-from __future__ import annotations
-
 import msgspec
 
 from examples.observer.observer import Observer

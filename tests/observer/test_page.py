@@ -1,7 +1,5 @@
 """The specification covers every message, and its code and constants are those of the daemon."""
 
-from __future__ import annotations
-
 import math
 import re
 from pathlib import Path

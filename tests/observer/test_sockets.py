@@ -1,7 +1,5 @@
 """What strangers can make an observer hold."""
 
-from __future__ import annotations
-
 import asyncio
 
 from examples.observer.introductions import Endpoint

@@ -1,7 +1,5 @@
 """The observer as a standby: the published test vectors, and the specification's rules for its roles."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Generates docs/internals/protocol-vectors.md with gossipsa's code: `python -m tests.observer.vectors`."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from ipaddress import IPv4Address

@@ -1,7 +1,5 @@
 """Compares real JSON output with what docs/reference/json.md says about it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """docs/reference is up to date, and covers everything that the program offers."""
 
-from __future__ import annotations
-
 import argparse
 import ast
 import re

@@ -1,7 +1,5 @@
 """Every link in the manual, and every manual page that a message or a shipped file names, exists."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Every setting in the reference is accepted, and its errors use the names and units of the file."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

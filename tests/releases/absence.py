@@ -5,8 +5,6 @@
 Somebody introduces himself to it all the time. What counts is the time from the last answer to the next one.
 """
 
-from __future__ import annotations
-
 import argparse
 import compileall
 import os

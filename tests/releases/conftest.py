@@ -8,7 +8,7 @@ from tests.releases.earlier_release import NoHistoryError
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call() -> Generator[None, None, None]:
+def pytest_runtest_call() -> Generator[None]:
     try:
         return (yield)
     except NoHistoryError as error:

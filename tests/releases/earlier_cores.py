@@ -5,8 +5,6 @@ class is found by its name, in whichever module defines it. After renaming a cla
 core's interface, add it to RENAMED: test_mixed_cores.py fails until then.
 """
 
-from __future__ import annotations
-
 import importlib
 import re
 import sys

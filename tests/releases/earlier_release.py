@@ -1,7 +1,5 @@
 """The previous release, from the repository's own history. After a release, make its commit `LATEST`."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import subprocess

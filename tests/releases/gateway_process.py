@@ -1,7 +1,5 @@
 """One gateway as a process, of whatever release it is started with."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -38,7 +38,7 @@ def _parameters(value):
         return None
     try:
         parameters = inspect.signature(value).parameters.values()
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None
     return [(it.name, it.kind.name, it.default is it.empty and it.kind not in _VARIADIC) for it in parameters]
 

@@ -8,8 +8,6 @@ which has new ones from then on: unlike a real kernel, its in-memory one ends wi
 back in the same order, by `gossipsa restart --program`.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil

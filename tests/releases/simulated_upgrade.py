@@ -3,8 +3,6 @@
 python -m tests.releases.simulated_upgrade [--gateways 16] [--clients 32] [--seed 0]
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections import Counter

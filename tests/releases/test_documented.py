@@ -3,8 +3,6 @@
 The reference is generated from the code, so its tables are an inventory of what programs can rely on.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`gossipsa restart --program` with the latest release."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

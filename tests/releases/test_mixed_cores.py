@@ -1,7 +1,5 @@
 """The cores of the latest release and of today in one simulated mesh."""
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import get_args, get_type_hints
 

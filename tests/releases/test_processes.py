@@ -1,7 +1,5 @@
 """Daemons of both releases, as processes on loopback, form one mesh."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -26,7 +26,7 @@ def table(pairs: Mapping[str, Findings]) -> str:
     for fault in next(iter(pairs.values())):
         rows += [(fault, TITLES[name], *_figures(findings[fault])) for name, findings in pairs.items()]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return "\n".join("   ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+    return "\n".join("   ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in rows)
 
 
 def _figures(outcomes: Sequence[Outcome]) -> tuple[str, str, str]:

@@ -1,7 +1,5 @@
 """The fixture `standby`, which runs a test with armed and with unarmed standbys."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

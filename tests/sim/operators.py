@@ -1,7 +1,5 @@
 """What operators of a simulated mesh do with identities."""
 
-from __future__ import annotations
-
 from gossipsa.core.model.inputs import TrustListGiven
 from gossipsa.wire.codec import encode
 from sim.world.cluster import Cluster

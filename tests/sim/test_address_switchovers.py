@@ -1,7 +1,5 @@
 """Clients keep their connection when a service address changes holder at an unlucky moment."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.campaigns.standard import run_schedule

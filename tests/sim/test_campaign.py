@@ -1,7 +1,5 @@
 """The standard campaign: seeds are drawn, run on several processes, judged, and made short if they fail."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Simulated clients, NATs and charon behave at one faultless gateway as real ones do."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.ikev2.nat_detection import is_encapsulated

@@ -1,7 +1,5 @@
 """One peer with two connections: what is done for a record of the old one is not felt on the new one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Clients that only the kernel carries after a takeover keep their service, and reach the IKE daemon."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

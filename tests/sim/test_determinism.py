@@ -1,7 +1,5 @@
 """A seed decides a run, byte for byte; nothing else does."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The simulated driver shares what two records of one client need in the kernel, as the daemon does."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from gossipsa.core.model.effects import InstallClient, RemoveClient, RouteClient

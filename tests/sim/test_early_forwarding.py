@@ -1,7 +1,5 @@
 """Clients of a service address get traffic before they have answered (rule R10)."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 
 import pytest

@@ -1,7 +1,5 @@
 """A client's fate is reported as its user would see it, also when no checker objects."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.__main__ import main

@@ -1,7 +1,5 @@
 """A gateway that was out of the mesh while its client moved lets go of it, whoever has the client by then."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.campaigns.standard import run_schedule

@@ -1,7 +1,5 @@
 """A planned move meets a rekey, or the death of gossipsa, at every stage."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """With one fault, a client is lost only if its newest keys or address never reached a surviving gateway."""
 
-from __future__ import annotations
-
 import datetime
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The whole core when one transport of the mesh is filtered at a gateway: it is said, nobody is failed."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.scenarios.scenario import Outcome, Scenario, Stage, run

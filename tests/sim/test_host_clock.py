@@ -1,7 +1,5 @@
 """A host's clock never goes back, whatever is done to it, and deadlines come when it shows them."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """Identities in a running mesh: the real core, real sealed bytes, a virtual clock."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 import msgspec

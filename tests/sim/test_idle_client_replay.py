@@ -1,7 +1,5 @@
 """What a client sent before it fell silent cannot be replayed to a taker, though word of it was lost."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.checkers import Patience

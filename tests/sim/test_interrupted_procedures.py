@@ -1,7 +1,5 @@
 """The daemon's reconciler keeps every invariant, wherever a fault interrupts it."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.campaigns.standard import run_schedule

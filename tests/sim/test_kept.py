@@ -1,7 +1,5 @@
 """Schedules that once broke a promise: none does now, and each comes to what it is kept for."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What a large mesh does otherwise than a small one: nobody says something to everybody."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.core.failover.recovery import recovery_source as failbacks

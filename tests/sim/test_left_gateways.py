@@ -1,7 +1,5 @@
 """A gateway that says goodbye: nobody takes its clients, nobody waits for it, and its copies have an end."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.core.model import effects

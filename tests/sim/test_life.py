@@ -1,7 +1,5 @@
 """To its timers, a moved client is one that never moved. Every run is judged beside a plain gateway."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.engine.virtual_clock import SECOND_NS

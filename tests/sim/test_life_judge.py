@@ -1,7 +1,5 @@
 """Each rule that judges ordinary life finds a planted bug, and leaves alone what a plain gateway does too."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.core.model import effects, inputs

@@ -1,7 +1,5 @@
 """A client ahead of or behind its IKE daemon ends in sync, even if gossipsa dies during the repair."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Clients rekey whenever they like, also while they are being moved by plan."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Every checker can fail, and every planted bug is found."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.__main__ import main

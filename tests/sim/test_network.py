@@ -1,7 +1,5 @@
 """The simulated network: what it may do to a packet, and what not."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.engine.random_streams import RandomStreams

@@ -1,7 +1,5 @@
 """A client that refuses rekeys keeps its traffic under one key through maintenance, or gets a new key."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.core.failover.keys.lane_sharing import LaneSharing

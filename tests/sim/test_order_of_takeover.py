@@ -1,7 +1,5 @@
 """Of a dead gateway's clients, those that were active last are taken over first."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.core.model.settings import TakeoverSettings

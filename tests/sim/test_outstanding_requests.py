@@ -1,7 +1,5 @@
 """A standby soon finds the message ID of a client whose record lists requests that it has long accepted."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.campaigns.standard import run_schedule

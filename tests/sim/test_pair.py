@@ -1,7 +1,5 @@
 """A pair declares a silent peer dead early. That moves no client that three gateways would leave alone."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.test_tracking import BOTH_METHODS, moves

@@ -1,7 +1,5 @@
 """Emptying a gateway costs its clients next to nothing; one that is back gets its own clients back."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A process that is slow or paused loses nothing but datagrams beyond its bound."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from random import Random
 

@@ -1,7 +1,5 @@
 """A client that sleeps, idles or only receives fares as at one plain gateway."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.addresses.service_cluster import SERVICE_NETWORK

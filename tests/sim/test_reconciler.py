@@ -1,7 +1,5 @@
 """What the reconciler retries and repairs, judged from the client's side."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.campaigns.standard import run_schedule

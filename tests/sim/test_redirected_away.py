@@ -1,7 +1,5 @@
 """A client obeys a gateway that was cut off, and dies unheard: its owner calls it back."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.core.model.settings import TakeoverSettings

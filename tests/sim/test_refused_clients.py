@@ -1,7 +1,5 @@
 """A client that no gateway can install is tried once by each, and held until it is time to try again."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from gossipsa.backends.ike_daemon import Answer, ImportClient

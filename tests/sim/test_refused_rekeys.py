@@ -1,7 +1,5 @@
 """A client refuses every CHILD_SA rekey that its new owner starts."""
 
-from __future__ import annotations
-
 import dataclasses
 
 import msgspec

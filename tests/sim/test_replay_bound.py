@@ -1,7 +1,5 @@
 """What counts as known of a packet that a gateway accepted: README says until when it may be replayed."""
 
-from __future__ import annotations
-
 from sim.checkers.replays import Links
 from sim.engine.virtual_clock import SECOND_NS
 from sim.world.cluster import SAMPLE_INTERVAL_NS

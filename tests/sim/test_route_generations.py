@@ -1,7 +1,5 @@
 """The newest owner's route wins over every route that a dead gateway announced."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.engine.virtual_clock import SECOND_NS

@@ -1,7 +1,5 @@
 """The core through every scenario: no promise broken. Seeds that once found something stay here by name."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

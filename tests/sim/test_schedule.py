@@ -1,7 +1,5 @@
 """A schedule is one line of text, whatever it holds, and every kind of fault can be drawn and done."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 

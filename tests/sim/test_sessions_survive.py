@@ -1,7 +1,5 @@
 """Small schedules in which a fault meets a kind of client or its action, and the session must survive."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.campaigns.standard import prepare_schedule, run_schedule

@@ -1,7 +1,5 @@
 """Failing schedules become short, and go on failing."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

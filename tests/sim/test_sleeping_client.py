@@ -1,7 +1,5 @@
 """A client sleeps while its gateway dies: both replicas call it in turns, until it wakes."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.campaigns.standard import run_schedule

@@ -1,7 +1,5 @@
 """How fast the simulator is, as a table."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.campaigns.speed import speed_table

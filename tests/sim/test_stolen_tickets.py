@@ -1,7 +1,5 @@
 """A ticket that is stolen, replayed, forged or asked for in vain moves nobody."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 import msgspec

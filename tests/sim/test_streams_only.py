@@ -1,7 +1,5 @@
 """A gateway whose datagrams are filtered from the start, both ways: its streams are enough to be a member."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 from gossipsa.identifiers import Endpoint

@@ -1,7 +1,5 @@
 """Clients that hold their own state, where no gateway has any of it that lives."""
 
-from __future__ import annotations
-
 import dataclasses
 
 import pytest

@@ -1,7 +1,5 @@
 """Clients hold their own state, and gateways get new identities, or have theirs revoked."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.core.model.settings import ReplicationSettings

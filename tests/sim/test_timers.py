@@ -1,7 +1,5 @@
 """The simulated charon's timers, at a gateway without gossipsa. The lab compares them with a real one."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.timers.lifetimes import ChildLifetimes, Lifetimes, parse_lifetimes

@@ -1,7 +1,5 @@
 """Gateways whose tracked checks fail, in the simulator."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.campaigns.standard import run_schedule

@@ -1,7 +1,5 @@
 """Two hosts with one key and one identity, real cores and real sealed sessions: one keeps the name."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.core.gateway import Gateway

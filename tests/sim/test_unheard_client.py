@@ -1,7 +1,5 @@
 """A client hears its takers, obeys them, and is not heard by them for a while."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.campaigns.standard import run_schedule

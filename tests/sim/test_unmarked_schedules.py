@@ -1,7 +1,5 @@
 """Regression schedules without a mark: the fix is outside the core, is no statement, or has its own test."""
 
-from __future__ import annotations
-
 import pytest
 
 from sim.campaigns.standard import run_schedule

@@ -1,7 +1,5 @@
 """Two gateways with one IKE_SA recover even if their announcements do not name it, as in version 0.2.0."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

@@ -1,7 +1,5 @@
 """Virtual time: what comes first is decided by time, then by who was first to ask."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from hypothesis import given

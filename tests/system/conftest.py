@@ -31,7 +31,7 @@ SYSTEMS = [
 """The parameters of a test that boots its own kernel, and that is `long` on any but the machine's system."""
 
 Findings = dict[str, Any]
-RunScenario = Callable[..., Findings]
+type RunScenario = Callable[..., Findings]
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

@@ -1,7 +1,5 @@
 """The limits of an enrolment key, as the other gateways enforce them against its holder."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 from hypothesis import given, settings

@@ -1,7 +1,5 @@
 """Handshakes under replays, losses and restarts, and beside other releases."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from random import Random

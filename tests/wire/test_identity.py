@@ -1,7 +1,5 @@
 """Identities and requests: one form each, and no bit of them can be changed."""
 
-from __future__ import annotations
-
 import string
 
 import msgspec

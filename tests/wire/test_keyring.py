@@ -1,7 +1,5 @@
 """The keyring: which identities get in, and which have to go."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.core.swim.credentials import Credentials

@@ -1,7 +1,5 @@
 """The handshake is the one of the Noise Protocol Framework: published vectors come out."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A second implementation, written from docs/internals/protocol.md. It shares only Noise with gossipsa."""
 
-from __future__ import annotations
-
 from hashlib import blake2b
 
 import msgspec

@@ -1,7 +1,5 @@
 """Sessions: two gateways talk, nobody else gets a word in."""
 
-from __future__ import annotations
-
 import random
 
 import msgspec

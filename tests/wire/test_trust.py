@@ -1,7 +1,5 @@
 """Trust lists: who may make the next one, who follows, and who is out."""
 
-from __future__ import annotations
-
 import random
 
 import msgspec

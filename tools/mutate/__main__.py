@@ -5,8 +5,6 @@ survived:  every test that reaches the mutant passes.
 undecided: the tests that fit into --seconds pass, and others reach the mutant too.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

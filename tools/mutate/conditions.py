@@ -1,7 +1,5 @@
 """Compiles modules so that each of their conditions can be overridden at run time. No file is changed."""
 
-from __future__ import annotations
-
 import ast
 import builtins
 from collections import Counter

@@ -1,7 +1,5 @@
 """Plants one listed bug without changing a file, and runs its test. Exits with 0 if the test fails."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from importlib.machinery import SourceFileLoader

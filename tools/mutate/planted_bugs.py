@@ -4,8 +4,6 @@
 code that the simulator does not run.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import NamedTuple
 

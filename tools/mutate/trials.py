@@ -1,7 +1,5 @@
 """A pytest plugin that runs the tests once, and then tries each mutant on the tests that reach it."""
 
-from __future__ import annotations
-
 import gc
 import os
 import signal

@@ -1,7 +1,5 @@
 """`python -m tools.reference`: rewrites the pages in docs/reference."""
 
-from __future__ import annotations
-
 from tools.reference.pages import DIRECTORY, PAGES, render
 
 DIRECTORY.mkdir(exist_ok=True)

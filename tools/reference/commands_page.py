@@ -3,8 +3,6 @@
 argparse's own formatting differs between Python versions and terminals, so none of it is used.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Iterator
 from itertools import groupby

@@ -1,7 +1,5 @@
 """Reads the docstrings of classes and of their fields. Python keeps the latter only in the source."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 from functools import cache

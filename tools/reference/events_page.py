@@ -1,7 +1,5 @@
 """docs/reference/events.md: every event, from the event catalogue."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.daemon.declarations import EventKind

@@ -4,8 +4,6 @@ Most commands print a struct of the product. The structs here describe the outpu
 dictionaries. tests/reference compares all of them with the output of real commands.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 import msgspec

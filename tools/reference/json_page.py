@@ -1,7 +1,5 @@
 """docs/reference/json.md: every field of the JSON outputs, of the log and of the admin socket."""
 
-from __future__ import annotations
-
 import re
 import types
 import typing

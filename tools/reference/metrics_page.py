@@ -1,7 +1,5 @@
 """docs/reference/metrics.md: every metric, with the help text that the daemon exports."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from gossipsa.daemon.declarations import Family

@@ -1,7 +1,5 @@
 """The generated pages, by file name."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tools.reference.commands_page import commands_page

@@ -1,7 +1,5 @@
 """docs/reference/python.md: the public Python API."""
 
-from __future__ import annotations
-
 import ast
 import importlib
 import inspect

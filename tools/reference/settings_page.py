@@ -1,7 +1,5 @@
 """docs/reference/settings.md: every key of the configuration files, with its default."""
 
-from __future__ import annotations
-
 import re
 import tempfile
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The keys of a record (section 9.3), and ESP with an AEAD cipher (RFC 4106, RFC 7634)."""
 
-from __future__ import annotations
-
 import hmac
 import struct
 

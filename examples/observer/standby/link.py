@@ -1,7 +1,5 @@
 """What the three roles share: their view of the mesh, and the queues of what they send."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sequence
 from typing import NamedTuple

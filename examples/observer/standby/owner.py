@@ -1,7 +1,5 @@
 """The owner role: serves clients, replicates them (section 11), and resolves conflicts (section 14)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from examples.observer.introductions import Endpoint

@@ -5,14 +5,11 @@
 
 # ruff: noqa: RUF012 - the default lists are never modified
 
-from __future__ import annotations
-
 from functools import cache
-from typing import Annotated, Any, NamedTuple, TypeVar, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, NamedTuple, get_args, get_origin, get_type_hints
 
 from examples.observer.form import Form, Garbage, address, array, blob, fields, flag, number, text
 
-T = TypeVar("T")
 Id = Annotated[bytes, blob(16)]
 IkeSpi = Annotated[bytes, blob(8)]
 Address = Annotated[bytes, address]
@@ -245,7 +242,7 @@ def epoch_above(epoch: Epoch, boot: bytes) -> Epoch:
     return Epoch(min(epoch.counter + 1, 1 << 62), boot)
 
 
-def read(kind: type[T], value: object) -> T:
+def read[T](kind: type[T], value: object) -> T:
     """Validate a decoded MessagePack value, and convert it to `kind`. Raises Garbage."""
     converted: T = _form_of(kind)(value)  # type: ignore[arg-type]
     return converted

@@ -1,7 +1,5 @@
 """The two IKE exchanges of a takeover: the liveness probe (section 12.2) and the redirect (section 13)."""
 
-from __future__ import annotations
-
 import hashlib
 import struct
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The replica role (section 11): stores other gateways' records, and the lanes granted with them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from examples.observer.kinds import Message

@@ -1,7 +1,5 @@
 """Passes mesh messages, IKE and ESP packets, and the time to the replica, the standby and the owner."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from typing import Any

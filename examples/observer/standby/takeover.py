@@ -1,7 +1,5 @@
 """The standby role (section 12): probes a dead owner's IKE daemon, claims its clients and redirects them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from itertools import takewhile

@@ -1,7 +1,5 @@
 """The interface of the service address backends, and the function that selects one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Protocol
 

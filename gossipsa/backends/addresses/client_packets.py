@@ -4,8 +4,6 @@ Raw sockets receive copies of incoming packets. They are open only while the cor
 filter passes only packets from those clients' addresses, or with their SPIs.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import socket

@@ -9,8 +9,6 @@ then stays, and `COMMAND... finish ADDRESS EPOCH` is run until it succeeds. Repe
 take the address back from a later holder that this gateway has not heard of.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import partial
 

@@ -3,8 +3,6 @@
 Placing, link tracking and drills all ask here, so that they agree.
 """
 
-from __future__ import annotations
-
 import socket
 from contextlib import suppress
 from ipaddress import ip_network

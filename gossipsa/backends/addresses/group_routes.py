@@ -1,7 +1,5 @@
 """Adds and deletes the routes of address groups. It never replaces or deletes a route of another protocol."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """An address group: the addresses and routes that move together, written as for the `ip` command."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import ip_network
 from typing import NamedTuple

@@ -9,8 +9,6 @@ The address's metric decreases each time it moves. Routers can thus prefer the n
 a restarted gossipsa can recover the epoch in which the host took the address.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 import struct

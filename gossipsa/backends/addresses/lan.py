@@ -4,8 +4,6 @@ A group's first address is added first and removed last, so it shows whether the
 its failure fails a takeover. The rest is placed as far as possible, and `there` keeps trying.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress

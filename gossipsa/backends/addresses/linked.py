@@ -1,20 +1,15 @@
 """Address groups for `by = "route"` and `by = "command"`, which move each address by the same method."""
 
-from __future__ import annotations
-
 import logging
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING
 
 import trio
 
 from gossipsa.backends.addresses.host import PlacedAddress
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch, IpAddress
-
-if TYPE_CHECKING:
-    from gossipsa.backends.addresses.backend import AddressBackend
+lazy from gossipsa.backends.addresses.backend import AddressBackend
 
 logger = logging.getLogger(__name__)
 

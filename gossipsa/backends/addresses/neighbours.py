@@ -5,8 +5,6 @@ IPv4 uses gratuitous ARP, both as request and as reply, because systems differ i
 7.2.6).
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 from contextlib import closing

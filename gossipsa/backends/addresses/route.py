@@ -5,8 +5,6 @@ each time the address moves, so that routers can prefer the newer announcement. 
 remains until its neighbours' hold timers expire.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from gossipsa.backends.addresses.host import HostAddresses, PlacedAddress, interface_index, metric_of

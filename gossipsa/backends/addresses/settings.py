@@ -1,11 +1,8 @@
 """The settings for how this host attracts the traffic of its service addresses."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from ipaddress import ip_network
-from typing import TypeVar
 
 from gossipsa.backends.addresses.groups import AddressGroup, GroupRoute, Member
 from gossipsa.config_files.config_table import ConfigTable
@@ -17,7 +14,6 @@ from gossipsa.identifiers import IpAddress
 
 KINDS = ("lan", "route", "command")
 INTERFACE_CHARACTERS_MAX = 15
-_Parsed = TypeVar("_Parsed")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -161,7 +157,7 @@ def take_groups(table: ConfigTable) -> tuple[AddressGroup, ...]:
     return tuple(groups)
 
 
-def _take_parsed(table: ConfigTable, key: str, parse: Callable[[str], _Parsed]) -> tuple[_Parsed, ...]:
+def _take_parsed[Parsed](table: ConfigTable, key: str, parse: Callable[[str], Parsed]) -> tuple[Parsed, ...]:
     parsed = []
     for text in table.take_texts(key):
         try:

@@ -1,7 +1,5 @@
 """Completes the moves in which the provider has moved an address, but not all that belongs to it."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field

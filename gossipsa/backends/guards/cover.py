@@ -1,7 +1,5 @@
 """Reduces a set of networks to a bounded number of prefixes that cover it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import pairwise
 

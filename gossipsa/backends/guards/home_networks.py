@@ -1,7 +1,5 @@
 """The client networks of one home gateway: its pools, its sites' networks and its clients' virtual IPs."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from gossipsa.backends.guards.cover import SHORTEST_LENGTH, cover, widen

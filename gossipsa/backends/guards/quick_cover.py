@@ -1,7 +1,5 @@
 """`cover` for tens of thousands of networks, quick enough to precede a failover."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 

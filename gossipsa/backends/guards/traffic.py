@@ -1,7 +1,5 @@
 """Divides the traffic that a client's SAs encrypt by the kind of guard that can stop it."""
 
-from __future__ import annotations
-
 import socket
 from itertools import product
 

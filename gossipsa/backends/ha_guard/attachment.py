@@ -4,8 +4,6 @@ No process holds the programs, so they stay until they are detached or the host 
 root cgroup is the container's own.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import json
@@ -79,7 +77,7 @@ def read_record() -> Record | None:
         return Record(**json.loads(file_bytes(RECORD)))
     except FileNotFoundError:
         return None
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise OSError(errno.EINVAL, f"{RECORD} is damaged") from None
 
 

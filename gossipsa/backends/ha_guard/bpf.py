@@ -3,8 +3,6 @@
 Every function raises OSError.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

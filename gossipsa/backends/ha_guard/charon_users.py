@@ -4,8 +4,6 @@ With `charon.user`, charon opens its HA socket as root and drops privileges afte
 access. Only a charon that systemd starts as another user (`User=`) does.
 """
 
-from __future__ import annotations
-
 import pwd
 import subprocess
 from collections.abc import Iterable
@@ -33,7 +31,7 @@ def _unit_users() -> list[str]:
         shown = subprocess.run(
             command, capture_output=True, text=True, check=True, timeout=_TIMEOUT_S, env=child_environment()
         )
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return []
     return shown.stdout.split()
 

@@ -7,8 +7,6 @@ charon's bind(2) and connect(2). The bind filter keeps the port available for ch
 Instruction encoding: RFC 9669. Contexts and helper functions: include/uapi/linux/bpf.h.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections.abc import Iterable

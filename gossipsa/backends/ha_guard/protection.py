@@ -1,7 +1,5 @@
 """Reports whether the HA link is protected from local users."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
 from ipaddress import IPv4Network

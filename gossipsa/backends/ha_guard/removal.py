@@ -4,8 +4,6 @@ The attached guard covers the running charon until the next reboot. After that n
 charon's settings must no longer point to it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

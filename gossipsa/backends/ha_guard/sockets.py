@@ -1,7 +1,5 @@
 """Lists the sockets bound to a UDP port, and prevents port sharing. Source: proc_net(5), socket(7)."""
 
-from __future__ import annotations
-
 import pwd
 import socket
 import struct

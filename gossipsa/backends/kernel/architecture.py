@@ -1,7 +1,5 @@
 """The processor architectures whose kernel interfaces match the structures that gossipsa packs by hand."""
 
-from __future__ import annotations
-
 import os
 import struct
 import sys

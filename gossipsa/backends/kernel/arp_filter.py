@@ -4,8 +4,6 @@
 replies have no socket, and gossipsa's have their own priority, so both pass.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Collection
 from functools import lru_cache

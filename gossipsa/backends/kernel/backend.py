@@ -4,12 +4,11 @@ Batch methods return one answer per item, in order: None for success, or a Kerne
 stops the rest of its batch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 import msgspec
+lazy import trio
 
 from gossipsa.backends.kernel.prefix import Prefix
 from gossipsa.backends.kernel.scope import Scope
@@ -17,12 +16,7 @@ from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint, IpAddress, Secret
 from gossipsa.ipsec.security_association import IpsecMode
 from gossipsa.ipsec.traffic_selector import Network, TrafficSelector
-
-if TYPE_CHECKING:
-    # Needed only for the channel types. The simulator imports this module and must not need trio.
-    import trio
-
-    from gossipsa.backends.kernel.sa_keys import KeyedSa, SaKey
+lazy from gossipsa.backends.kernel.sa_keys import KeyedSa, SaKey
 
 UNLIMITED_PACKETS = 2**64 - 1
 """XFRM_INF: no limit."""
@@ -134,10 +128,10 @@ class OutboundBlock(msgspec.Struct, frozen=True):
     """Policies with a lower number take precedence over the block."""
 
 
-BlockedTraffic = frozenset[tuple[Prefix, Prefix | None]]
+type BlockedTraffic = frozenset[tuple[Prefix, Prefix | None]]
 """The destination and the source of each block policy. A source of None means any source."""
 
-Destination = IpAddress | Network
+type Destination = IpAddress | Network
 """The inner destination of a client route: a host address such as a virtual IP, or a site's network."""
 
 

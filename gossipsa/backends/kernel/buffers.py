@@ -1,9 +1,7 @@
 """The interface for installing clients without the IKE daemon: encode messages now, and send them later."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from gossipsa.backends.kernel.backend import Answer, ClientRoute, IkeDatagram
 from gossipsa.backends.kernel.data_paths import NewDataPath, OwnPolicy
@@ -55,10 +53,7 @@ class Buffer(Protocol):
         """Replace an inbound SA's replay window. Without a bitmap, all lower numbers count as received."""
 
 
-B = TypeVar("B", bound=Buffer)
-
-
-class Buffers(Protocol[B]):
+class Buffers[B: Buffer](Protocol):
     """Installs the SAs and policies that the IKE daemon would install, apart from reqid and lifetimes."""
 
     worthwhile_from: int

@@ -1,7 +1,5 @@
 """Derives a client's ESP SAs, with their keys, from its state."""
 
-from __future__ import annotations
-
 from gossipsa.backends.kernel.backend import NewSa, SaId
 from gossipsa.errors import CallerError
 from gossipsa.ikev2.sa_keys import child_keys_of

@@ -1,7 +1,5 @@
 """Converts between traffic selectors, policy networks and route destinations."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 from ipaddress import IPv4Network, IPv6Network
 

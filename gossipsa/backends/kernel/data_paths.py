@@ -1,7 +1,5 @@
 """A client's data path, its SAs and policies, as gossipsa installs it without the IKE daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Lists the host's addresses, and infers the default addresses at which it serves clients."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Collection
 from contextlib import suppress
@@ -86,7 +84,7 @@ def source_address_for(destination: IpAddress) -> IpAddress | None:
         with socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as unsent:
             unsent.connect((str(destination), _DISCARD_PORT))
             return ip_address(unsent.getsockname()[0].partition("%")[0])
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

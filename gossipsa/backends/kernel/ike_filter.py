@@ -4,8 +4,6 @@ Each change writes the rules, and the elements that differ. If another program h
 elements are written again. `nft list table inet gossipsa-freeze` shows them.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Tells from successive dumps of the SAs which sampled packets the kernel has not accepted. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 The lease is the one element of the set `running`, and the kernel expires it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 

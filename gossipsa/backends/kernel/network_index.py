@@ -1,16 +1,11 @@
 """An index for overlap queries over many networks, most of which are single hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
-from typing import Generic, TypeVar
 
 from gossipsa.backends.kernel.prefix import Prefix
 
-Thing = TypeVar("Thing", bound=Hashable)
 
-
-class NetworkIndex(Generic[Thing]):
+class NetworkIndex[Thing: Hashable]:
     """Maps networks to values. A value may be stored under several networks."""
 
     def __init__(self) -> None:

@@ -4,8 +4,6 @@ A number must never be sent twice or accepted twice. Either could happen if a re
 kernel's state were applied unchecked.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Sequence
 

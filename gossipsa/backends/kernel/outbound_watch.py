@@ -1,7 +1,5 @@
 """Tells from successive dumps of the SAs whose sequence numbers have gone back. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from gossipsa.backends.kernel.backend import KernelSa, SaId

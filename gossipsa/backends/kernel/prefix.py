@@ -3,8 +3,6 @@
 `ipaddress` hashes and compares in Python code, which takes ten times as long.
 """
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
 import msgspec

@@ -1,7 +1,5 @@
 """The result of comparing one kind of kernel object with what the host should have."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 

@@ -6,8 +6,6 @@ other addresses. They pass if no request follows at the service address, because
 have no path to that, as when it has only IPv6.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator, Mapping
 from functools import lru_cache

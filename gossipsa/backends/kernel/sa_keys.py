@@ -1,7 +1,5 @@
 """The real keys of a client's ESP SAs, and the numbers without which they may not enter the kernel."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from hmac import compare_digest
 

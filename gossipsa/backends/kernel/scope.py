@@ -1,7 +1,5 @@
 """The mark and the interface ID that set a tunnel's traffic apart from others with the same addresses."""
 
-from __future__ import annotations
-
 import msgspec
 
 UNIQUE = 0xFFFF_FFFF

@@ -1,18 +1,13 @@
 """Service addresses of the in-memory kernel. They are sockets, so the host's interfaces stay untouched."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from gossipsa.backends.addresses.settings import AddressBackendSettings
 from gossipsa.backends.memory.kernel import MemoryKernel
 from gossipsa.backends.programs import run_program
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import Epoch, IpAddress
-
-if TYPE_CHECKING:
-    from gossipsa.backends.addresses.host import PlacedAddress
+lazy from gossipsa.backends.addresses.host import PlacedAddress
 
 
 class MemoryBackend:
@@ -42,9 +37,6 @@ class MemoryBackend:
     async def there(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
         if not (held := list(filter(self._kernel.has_address, candidates))):
             return ()
-        # Imported late: it loads pyroute2.
-        from gossipsa.backends.addresses.host import PlacedAddress  # noqa: PLC0415
-
         return tuple(PlacedAddress(address, interface=0, has_network=False, metric=0) for address in held)
 
     async def _run(self, *arguments: str) -> None:

@@ -4,8 +4,6 @@ Clients come from `offer` (negotiated elsewhere) or from the mesh, and their key
 answers their IKE requests, so they cannot be rekeyed.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 
@@ -212,5 +210,7 @@ def _sa_ids(state: ClientState) -> tuple[SaId, ...]:
     return tuple(
         sa_id
         for child in state.children
-        for sa_id in map(SaId, (child.outbound_spi, child.inbound_spi), ends_of(child, state.ike_sa)[::-1])
+        for sa_id in map(
+            SaId, (child.outbound_spi, child.inbound_spi), ends_of(child, state.ike_sa)[::-1], strict=False
+        )
     )

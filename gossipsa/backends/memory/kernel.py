@@ -5,8 +5,6 @@ One UDP socket stands in for the gateway's port 4500. A datagram that starts wit
 decrypted and echoed through the opposite SA. Each service address has another such socket.
 """
 
-from __future__ import annotations
-
 import errno
 import math
 import os

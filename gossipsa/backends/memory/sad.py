@@ -12,14 +12,12 @@ on which gossipsa relies:
 - A block overrides every other policy. Inbound policies apply after the SA has updated its replay window.
 """
 
-from __future__ import annotations
-
 import errno
 import struct
 from collections import deque
 from collections.abc import Callable, Sequence
 from enum import Enum
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -47,8 +45,6 @@ from gossipsa.ipsec.cipher_suite import CipherInputError, UnsupportedTransformEr
 from gossipsa.ipsec.esp import EspCipher, EspKeys, EspPacketError
 from gossipsa.ipsec.replay_window import ReplayVerdict, ReplayWindow
 from gossipsa.ipsec.transforms import EncryptionTransform
-
-T = TypeVar("T")
 
 NO_NEXT_HEADER = 59
 """The Next Header value for payloads that are not IP packets (RFC 8200 section 4.7)."""
@@ -326,7 +322,7 @@ class MemorySad:
 
     # Operations on single items, which raise KernelError.
 
-    def _each(
+    def _each[T](
         self, operation: Operation, items: Sequence[T], execute: Callable[[T], None]
     ) -> tuple[Answer, ...]:
         answers: list[Answer] = []

@@ -3,8 +3,6 @@
 A takeover waits for this list, and a route-based gateway has addresses for each of its tunnels.
 """
 
-from __future__ import annotations
-
 import struct
 from ipaddress import ip_network
 from typing import NamedTuple

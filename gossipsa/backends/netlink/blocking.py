@@ -1,7 +1,5 @@
 """A netlink request without trio and without privileges, for threads and commands."""
 
-from __future__ import annotations
-
 import errno
 import socket
 

@@ -3,8 +3,6 @@
 A notification only prompts a new query. Its content does not matter, and a burst may overflow the socket.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

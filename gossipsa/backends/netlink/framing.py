@@ -1,7 +1,5 @@
 """Netlink framing: messages, attributes and error responses (include/uapi/linux/netlink.h)."""
 
-from __future__ import annotations
-
 import errno
 import os
 import struct

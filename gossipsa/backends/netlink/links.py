@@ -1,7 +1,5 @@
 """Creates and queries network devices."""
 
-from __future__ import annotations
-
 import struct
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Lists the sockets that get rtnetlink's notifications (include/uapi/linux/netlink_diag.h)."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Reads the kernel's ARP and neighbour discovery caches."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 from typing import NamedTuple
 

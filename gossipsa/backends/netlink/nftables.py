@@ -4,8 +4,6 @@ pyroute2 encodes tables, sets and rules. That takes milliseconds, so callers kee
 on first use, as in rtnl.py. Set elements are packed directly, because their number grows with the clients.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket
@@ -14,6 +12,8 @@ from collections.abc import Iterable
 from contextlib import suppress
 from functools import cache
 from typing import NamedTuple
+
+lazy from pyroute2.netlink.nfnetlink import nftsocket
 
 from gossipsa.backends.netlink.blocking import exchange
 from gossipsa.backends.netlink.framing import (
@@ -136,8 +136,6 @@ class Table(NamedTuple):
 
     def _message(self, verb: str, subject: str, /, **values: object) -> bytes:
         """Encode a message such as NFT_MSG_NEWRULE, for "NEW" and "rule"."""
-        from pyroute2.netlink.nfnetlink import nftsocket  # noqa: PLC0415
-
         message = getattr(nftsocket, f"nft_{subject}_msg")()
         message["header"]["type"] = _NFTABLES << 8 | getattr(nftsocket, f"NFT_MSG_{verb}{subject.upper()}")
         message["header"]["flags"] = NLM_F_REQUEST | (NLM_F_CREATE | _NLM_F_APPEND if verb == "NEW" else 0)

@@ -1,7 +1,5 @@
 """Adds, deletes, looks up and lists routes. A takeover needs a lookup and a route for each client."""
 
-from __future__ import annotations
-
 import errno
 import struct
 from typing import NamedTuple

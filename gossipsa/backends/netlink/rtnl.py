@@ -4,12 +4,13 @@ pyroute2 is imported on first use, because it costs 0.2 s and 12 MB, and the cli
 never need it. A gateway has loaded it with its kernel backend, before the event loop starts.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
+
+lazy from pyroute2.netlink import rtnl
+lazy from pyroute2.netlink.rtnl.marshal import MarshalRtnl
 
 from gossipsa.backends.netlink.framing import NLM_F_REQUEST, Buffer, NetlinkFormatError, encode_request
 from gossipsa.identifiers import IpAddress
@@ -50,9 +51,6 @@ def decoded(message_type: str, payload: Buffer) -> Iterator[Any]:
 
 @contextmanager
 def _message(message_type: str) -> Iterator[Any]:
-    from pyroute2.netlink import rtnl  # noqa: PLC0415
-    from pyroute2.netlink.rtnl.marshal import MarshalRtnl  # noqa: PLC0415
-
     number = getattr(rtnl, message_type)
     message = MarshalRtnl.msg_map[number]()
     message["header"]["type"] = number

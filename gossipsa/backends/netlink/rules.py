@@ -1,7 +1,5 @@
 """Adds, deletes and lists policy routing rules. Each change of a guard lists the rules of all guards."""
 
-from __future__ import annotations
-
 import ipaddress
 from typing import NamedTuple
 

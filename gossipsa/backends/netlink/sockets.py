@@ -6,8 +6,6 @@ others without an error have succeeded. Sequence numbers are not reused on a soc
 timed-out or cancelled request cannot be mistaken for another.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 import struct
@@ -16,7 +14,7 @@ from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from itertools import accumulate
 from types import TracebackType
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import trio
 
@@ -35,8 +33,7 @@ from gossipsa.backends.netlink.framing import (
 from gossipsa.backends.packets import bpf
 from gossipsa.errors import KernelError
 
-T = TypeVar("T")
-Skim = Callable[[memoryview], int]
+type Skim = Callable[[memoryview], int]
 """Takes the first messages of a datagram in a quick loop of its own, and returns their length."""
 
 OWN_SENDER = 0x67737061
@@ -227,7 +224,7 @@ class RequestSocket(NetlinkSocket):
             for index in unanswered:
                 answers[index] = failure
 
-    async def ask(
+    async def ask[T](
         self, requests: Sequence[bytearray], decode: Callable[[memoryview, int, int], T]
     ) -> list[T | NetlinkRefusal]:
         """Send requests for one object each. Returns each decoded object, or its `NetlinkRefusal`.
@@ -255,7 +252,7 @@ class RequestSocket(NetlinkSocket):
         except trio.WouldBlock:
             await self._lock.acquire()
 
-    async def _ask_batch(
+    async def _ask_batch[T](
         self,
         requests: Sequence[bytearray],
         first: int,
@@ -284,7 +281,7 @@ class RequestSocket(NetlinkSocket):
             for index in unanswered:
                 answers[index] = failure
 
-    async def dump(
+    async def dump[T](
         self,
         request: bytearray,
         decode: Callable[[memoryview, int, int], T | None],

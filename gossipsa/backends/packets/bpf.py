@@ -1,7 +1,5 @@
 """Classic BPF socket filters (include/uapi/linux/filter.h). They load in network byte order."""
 
-from __future__ import annotations
-
 import ctypes
 import socket
 import struct
@@ -31,8 +29,8 @@ class Instruction(NamedTuple):
     operand: int
 
 
-Program = Sequence[tuple[int, int, int, int]]
-Test = tuple[int, int, int]
+type Program = Sequence[tuple[int, int, int, int]]
+type Test = tuple[int, int, int]
 """A load instruction, its offset, and the value that it must find."""
 
 ACCEPT, DROP = Instruction(RETURN, 0, 0, 0xFFFF_FFFF), Instruction(RETURN, 0, 0, 0)

@@ -1,7 +1,5 @@
 """Checks that a host answers an ICMP echo request, or accepts a TCP connection."""
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

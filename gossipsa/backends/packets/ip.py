@@ -1,7 +1,5 @@
 """IPv4 and IPv6 headers, and the Internet checksum."""
 
-from __future__ import annotations
-
 import struct
 from ipaddress import ip_address
 from socket import AF_INET, AF_INET6, IPPROTO_FRAGMENT, IPPROTO_ICMP, IPPROTO_ICMPV6

@@ -1,7 +1,5 @@
 """Packet sockets and hardware addresses. All functions raise OSError."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import socket

@@ -1,7 +1,5 @@
 """The packets of ARP (RFC 826) and neighbour discovery (RFC 4861), without link headers. No IO."""
 
-from __future__ import annotations
-
 import struct
 from ipaddress import IPv4Address, IPv6Address
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 A router may filter pings, but it cannot route for this host without answering ARP or neighbour discovery.
 """
 
-from __future__ import annotations
-
 import socket
 from contextlib import suppress
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Builds and parses UDP headers for raw sockets (RFC 768)."""
 
-from __future__ import annotations
-
 import struct
 
 from gossipsa.backends.packets.ip import Packet

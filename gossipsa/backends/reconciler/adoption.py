@@ -1,7 +1,5 @@
 """Takes over what an earlier instance left on the host, and removes what belongs to no client."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 
@@ -122,7 +120,7 @@ async def lift_inherited_blocks(host: Host, *, replan: Callable[[], None]) -> No
         try:
             with runtime.fail_after(_LISTING_TIMEOUT_S):
                 await host.ike.discard_unknown_imports()
-        except (IkeDaemonError, trio.TooSlowError):
+        except IkeDaemonError, trio.TooSlowError:
             await runtime.sleep(_RETRY_S)
         else:
             blocks.may_lift_inherited = True

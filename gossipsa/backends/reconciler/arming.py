@@ -1,7 +1,5 @@
 """Keeps the kernel messages of other gateways' clients ready. It changes nothing on the host."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass

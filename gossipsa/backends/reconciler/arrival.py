@@ -1,7 +1,5 @@
 """The steps of a takeover: install the SAs under a block, let traffic flow, and activate the IKE_SA."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Mapping
 from contextlib import suppress

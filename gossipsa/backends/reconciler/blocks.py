@@ -3,8 +3,6 @@
 A block is identified by its `Traffic`. Two connections of one peer have the same, and share their blocks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Protocol, runtime_checkable
 

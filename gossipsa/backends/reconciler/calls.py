@@ -1,11 +1,8 @@
 """Batched calls to the kernel and the IKE daemon. An error or a timeout fails only the clients concerned."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from itertools import repeat
-from typing import TypeVar
 
 import trio
 
@@ -19,9 +16,8 @@ from gossipsa.errors import CallerError, GossipsaError, IkeDaemonUnavailableErro
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
 
-T = TypeVar("T")
-KernelCall = Callable[[Sequence[T]], Awaitable[tuple[Answer, ...]]]
-IkeCall = Callable[[Sequence[T]], Awaitable[tuple[ike_daemon.Answer, ...]]]
+type KernelCall[T] = Callable[[Sequence[T]], Awaitable[tuple[Answer, ...]]]
+type IkeCall[T] = Callable[[Sequence[T]], Awaitable[tuple[ike_daemon.Answer, ...]]]
 
 TIMEOUT_S = 30.0
 """The limit for one batch. The first SA of a cipher may load kernel modules for seconds."""
@@ -71,7 +67,7 @@ class Calls:
         self._kernel = kernel
         self._runtime = runtime
 
-    async def in_time(self, call: Awaitable[T]) -> T:
+    async def in_time[T](self, call: Awaitable[T]) -> T:
         """Await a call to the kernel. Raises KernelError."""
         try:
             with self._runtime.fail_after(TIMEOUT_S):
@@ -104,7 +100,7 @@ class Calls:
         keys = [key for state in states for key in known_keys(state)]
         return set(await self.in_time(self._kernel.find_decoys(keys)) if keys else ())
 
-    async def kernel(
+    async def kernel[T](
         self, batch: Batch, call: KernelCall[T], items: Callable[[Entry], Iterable[T]], *, retry: bool = False
     ) -> None:
         """Make one call with the items of all clients. See `kernel_items`."""
@@ -113,7 +109,7 @@ class Calls:
         for (entry, _), answer in zip(flat, answers, strict=True):
             batch.fail(entry, answer)
 
-    async def kernel_items(self, call: KernelCall[T], items: Sequence[T], *, retry: bool) -> list[Answer]:
+    async def kernel_items[T](self, call: KernelCall[T], items: Sequence[T], *, retry: bool) -> list[Answer]:
         """Return an answer for each item. `retry` lets an idempotent call outlast a shortage of memory."""
         try:
             answers = list(await self.in_time(call(items))) if items else []
@@ -127,13 +123,13 @@ class Calls:
                     answers[at] = answer
         return answers
 
-    async def ike(self, batch: Batch, call: IkeCall[T], item: Callable[[Entry], T]) -> None:
+    async def ike[T](self, batch: Batch, call: IkeCall[T], item: Callable[[Entry], T]) -> None:
         """Make one call to the IKE daemon, with one item for each client."""
         entries = list(batch)
         for entry, answer in zip(entries, await self.ike_items(call, [*map(item, entries)]), strict=True):
             batch.fail(entry, answer)
 
-    async def ike_items(self, call: IkeCall[T], items: Sequence[T]) -> Sequence[GossipsaError | None]:
+    async def ike_items[T](self, call: IkeCall[T], items: Sequence[T]) -> Sequence[GossipsaError | None]:
         try:
             with self._runtime.fail_after(TIMEOUT_S):
                 return await call(items) if items else ()
@@ -151,7 +147,7 @@ def known_keys(state: ClientState) -> list[SaKey]:
         return []
 
 
-def _items(batch: Batch, items: Callable[[Entry], Iterable[T]]) -> list[tuple[Entry, T]]:
+def _items[T](batch: Batch, items: Callable[[Entry], Iterable[T]]) -> list[tuple[Entry, T]]:
     flat: list[tuple[Entry, T]] = []
     for entry in batch:
         try:

@@ -1,7 +1,5 @@
 """Derives a client's kernel objects from its state: SA IDs, outbound blocks and routes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
 
@@ -14,9 +12,9 @@ from gossipsa.ipsec.traffic_selector import TrafficSelector
 
 _HIGHEST_PORT = 65_535
 
-Sas = Mapping[SaId, KernelSa]
+type Sas = Mapping[SaId, KernelSa]
 
-SaPair = tuple[SaId, SaId]
+type SaPair = tuple[SaId, SaId]
 """The SAs of a CHILD_SA: outbound, inbound."""
 
 Pair = tuple[Prefix, Prefix | None]

@@ -1,7 +1,5 @@
 """All that the reconciler knows of one client: the goal that the core has set, and the phase on this host."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, field
 from enum import IntEnum, auto
@@ -43,7 +41,7 @@ class Serving:
     stays_blocked: bool = False
 
 
-Goal = Absent | Staged | Forwarding | Serving
+type Goal = Absent | Staged | Forwarding | Serving
 
 # Phases
 

@@ -1,7 +1,5 @@
 """What the steps work on, and the two operations that several of them need: deleting SAs, and importing."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -28,7 +26,7 @@ from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ClientState
 
-States = Mapping[ClientId, ClientState]
+type States = Mapping[ClientId, ClientState]
 
 _SAS_WAIT_S = 1.0
 """How long to wait for the next imported SA to appear in the kernel."""

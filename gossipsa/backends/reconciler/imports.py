@@ -6,8 +6,6 @@ IKE daemon's decoys are replaced with SAs that continue their numbers. The clien
 few are suspended at a time, and none while an earlier one is still waiting.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """The SAs that an earlier instance installed without the IKE daemon, and that no client has claimed yet."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from gossipsa.backends.kernel.backend import KernelSa, SaId

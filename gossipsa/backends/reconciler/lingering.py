@@ -4,8 +4,6 @@ After a rekey, charon keeps the replaced inbound SA for some seconds. If charon 
 delete that SA. It is identified by its SPI and both addresses, because a restarted charon reuses reqids.
 """
 
-from __future__ import annotations
-
 from gossipsa.backends.kernel.backend import SaId
 from gossipsa.backends.reconciler.client_parts import Sas
 from gossipsa.backends.reconciler.entry import Entry

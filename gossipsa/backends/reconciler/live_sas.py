@@ -1,7 +1,5 @@
 """Changes to SAs that are in use: another range of numbers, a creator's packet limit, the replay window."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Mapping, Sequence
 

@@ -4,8 +4,6 @@ A check changes nothing but the message ID. If each one forced an import, the ch
 would arrive faster than the IKE daemon imports, and the clients that roam or rekey would wait behind them.
 """
 
-from __future__ import annotations
-
 from gossipsa.backends.reconciler.entry import Entry, KernelOnly, Serving, Step
 from gossipsa.backends.reconciler.host import Host
 from gossipsa.core.model.inputs import CheckAnswered

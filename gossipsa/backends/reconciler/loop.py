@@ -7,8 +7,6 @@ the other imports. Imports run in rounds with one activation each. During a roun
 reader put off what can wait, which would otherwise prolong each client's pause.
 """
 
-from __future__ import annotations
-
 import heapq
 import math
 from collections import Counter, OrderedDict

@@ -6,8 +6,6 @@ back, because an SA that has reached its packet limit is missing too. Without nu
 its counter at its limit, so that it cannot send but can be rekeyed.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from gossipsa.backends.kernel.backend import SaId, SetNumbers, SetPacketLimit

@@ -1,7 +1,5 @@
 """What on this host keeps a client from being installed. Takeovers and their prediction both ask here."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ A client's effects are taken in order. Each is answered once its goal is reached
 goal outlasts the answer, so the loop retries a failed step until another effect sets another goal.
 """
 
-from __future__ import annotations
-
 from gossipsa.backends.kernel.backend import IkeDatagram
 from gossipsa.backends.reconciler.client_parts import sa_ids
 from gossipsa.backends.reconciler.entry import (

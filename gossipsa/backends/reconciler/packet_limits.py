@@ -3,8 +3,6 @@
 This works because an SA's packet counter advances together with its sequence number.
 """
 
-from __future__ import annotations
-
 from gossipsa.backends.kernel.backend import KernelSa, SaId, SetPacketLimit
 from gossipsa.ipsec.lanes import CREATOR_REKEY, LANE_PACKETS, SHARED_END, SHARED_FIRST
 

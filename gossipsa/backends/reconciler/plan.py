@@ -1,7 +1,5 @@
 """Compares a client's goal with its phase, and names the steps that are safe now. No IO."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from itertools import product

@@ -1,7 +1,5 @@
 """The driver's interface: takes effects and observations, and runs the loop and the chores beside it."""
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from collections.abc import Iterable, Sequence, Sized

@@ -3,8 +3,6 @@
 There are two, so that deleting the SAs never waits for the IKE daemon.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock

@@ -4,8 +4,6 @@ Nothing shows how far a missing SA had counted, so the repair is a rekey. It is 
 the IKE daemon, which refuses it for a session that an operator or the client has ended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable
 from contextlib import suppress
 

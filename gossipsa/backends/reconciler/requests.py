@@ -1,10 +1,7 @@
 """The steps that pass one of the core's requests to the IKE daemon. The core repeats them if necessary."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
-from typing import TypeVar
 
 import trio
 
@@ -26,8 +23,6 @@ from gossipsa.errors import GossipsaError, IkeDaemonUnavailableError, KernelErro
 from gossipsa.ikev2.header import decode_header
 from gossipsa.ipsec.security_association import ChildSa
 
-E = TypeVar("E", bound=Effect)
-
 NOT_HELD = "the IKE daemon does not have the client"
 REQUESTS_MAX, REQUEST_BYTES_MAX = 8, 8_192
 """The limits on the datagrams kept for one client. One request may have several fragments."""
@@ -35,7 +30,7 @@ _REPORTED_S = 0.5
 """The core learns of the IKE daemon's request within this time."""
 
 
-def effect_of(entry: Entry, kind: type[E]) -> E:
+def effect_of[E: Effect](entry: Entry, kind: type[E]) -> E:
     assert entry.order is not None
     assert isinstance(entry.order.effect, kind)
     return entry.order.effect

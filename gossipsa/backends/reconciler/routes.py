@@ -1,7 +1,5 @@
 """The routes to clients. Two connections of one peer share theirs."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_network
@@ -18,7 +16,7 @@ from gossipsa.identifiers import ClientId, IpAddress
 _SHARERS_MAX = 4
 """Enough to show that a route has several interfaces. Hundreds of tenants may have the same network."""
 MOVED_SITES_MAX = 65_536
-NetworksBehind = Callable[[Sequence[ClientId]], Awaitable[Mapping[ClientId, Sequence[IpAddress]]]]
+type NetworksBehind = Callable[[Sequence[ClientId]], Awaitable[Mapping[ClientId, Sequence[IpAddress]]]]
 """Asks the IKE daemon for the first address of each remote traffic selector of these clients."""
 
 

@@ -3,8 +3,6 @@
 The steps await only the kernel, the IKE daemon and this interface, and never call trio directly.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from typing import Protocol

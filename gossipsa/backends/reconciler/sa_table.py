@@ -1,7 +1,5 @@
 """The kernel's SAs at the last dump. Only the changed ones are hashed, which is most of the cost."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from gossipsa.backends.kernel.backend import KernelSa, SaId

@@ -1,7 +1,5 @@
 """Knows the scope of each CHILD_SA on this host: from the configuration, until the kernel has its SAs."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple, Protocol, runtime_checkable
 

@@ -3,8 +3,6 @@
 It has its own queue, because planning each client would cost as much as the kernel's work.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from gossipsa.backends.kernel.buffers import UndoneError

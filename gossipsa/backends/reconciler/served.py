@@ -4,8 +4,6 @@ A record can outlive its connection. The peer may have reconnected to this gatew
 the gateway is still taking over, or cleaning up, the old client with the same addresses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.backends.kernel.network_index import NetworkIndex

@@ -1,16 +1,11 @@
 """Reference counting for kernel objects that clients can share, such as a block or a route."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator
-from typing import Generic, TypeVar
 
 from gossipsa.identifiers import ClientId
 
-Thing = TypeVar("Thing", bound=Hashable)
 
-
-class SharedUse(Generic[Thing]):
+class SharedUse[Thing: Hashable]:
     """Tracks which clients use each object. An object may be deleted when its last user releases it."""
 
     def __init__(self) -> None:

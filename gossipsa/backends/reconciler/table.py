@@ -1,7 +1,5 @@
 """The entries of all clients, with indexes that are derived from their goals and phases."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 
 from gossipsa.backends.kernel.backend import SaId

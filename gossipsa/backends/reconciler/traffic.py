@@ -1,7 +1,5 @@
 """The packets that one of a client's policies matches, and the block that takes this policy's place."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 

@@ -4,8 +4,6 @@ charon does not announce imported SAs, so the adapter adds them to the client ta
 their later rekeys like those of any other client.
 """
 
-from __future__ import annotations
-
 import logging
 import socket
 from collections import Counter

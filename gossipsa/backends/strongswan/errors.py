@@ -1,7 +1,5 @@
 """Errors of the charon adapter."""
 
-from __future__ import annotations
-
 from gossipsa.errors import IkeDaemonError, IkeDaemonUnavailableError
 
 

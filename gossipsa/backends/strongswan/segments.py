@@ -4,8 +4,6 @@ Source: strongSwan, src/libcharon/plugins/ha/ha_kernel.c. The hash is the kernel
 version of Linux 4.1 and later (include/linux/jhash.h).
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from ipaddress import IPv4Address
 from typing import Final

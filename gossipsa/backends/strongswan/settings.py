@@ -1,7 +1,5 @@
 """Settings of the adapter; most must match a setting in strongswan.conf."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from ipaddress import IPv4Address
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`gossipsa authority`: the table of its commands, their shared options, and `authority init`."""
 
-from __future__ import annotations
-
 import argparse
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The file of an authority's private key: encrypted with a passphrase (Argon2id, XSalsa20-Poly1305)."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 
@@ -106,7 +104,7 @@ def _box(passphrase: bytes, salt: bytes, operations: int, memory_bytes: int) -> 
         key = pwhash.argon2id.kdf(
             SecretBox.KEY_SIZE, passphrase, salt, opslimit=operations, memlimit=memory_bytes
         )
-    except (CryptoError, ValueError, TypeError, RuntimeError):
+    except CryptoError, ValueError, TypeError, RuntimeError:
         raise ConfigurationError(
             "cannot derive a key from the passphrase: not enough free memory, or a damaged key file"
         ) from None

@@ -3,8 +3,6 @@
 The authority does not know these gateways until the operator exports their identities for a renewal.
 """
 
-from __future__ import annotations
-
 import argparse
 import time
 

@@ -1,7 +1,5 @@
 """`gossipsa authority enrolment-key`: creates a secret with which gateways join unattended."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import time

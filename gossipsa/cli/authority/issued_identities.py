@@ -4,8 +4,6 @@ They let `revoke` detect a misspelt name, and `rotate` name the gateways that wo
 identity. Version 0.1.0 kept no such record, so the identities that it issued are missing.
 """
 
-from __future__ import annotations
-
 import logging
 from dataclasses import dataclass
 from pathlib import Path

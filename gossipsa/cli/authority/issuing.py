@@ -1,7 +1,5 @@
 """`gossipsa authority issue`, `admit` and `renew`: sign gateways' mesh identities."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import time

@@ -3,8 +3,6 @@
 A join token lists some of them as seeds. An outdated address is harmless as long as one seed answers.
 """
 
-from __future__ import annotations
-
 import logging
 from pathlib import Path
 

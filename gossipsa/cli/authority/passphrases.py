@@ -1,7 +1,5 @@
 """Creates and opens the authority's private key, with a passphrase from the terminal or a file."""
 
-from __future__ import annotations
-
 import argparse
 import codecs
 import contextlib

@@ -1,7 +1,5 @@
 """`gossipsa renew`: gives renewed identities to the running daemon, which distributes them."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 

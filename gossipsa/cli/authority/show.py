@@ -1,7 +1,5 @@
 """`gossipsa authority show`: the trust list, and what the authority has issued."""
 
-from __future__ import annotations
-
 import argparse
 import time
 from pathlib import Path

@@ -6,8 +6,6 @@ renewed is not, and could dissolve the whole mesh. It also refuses a list that w
 one from an outdated copy of the authority's files does.
 """
 
-from __future__ import annotations
-
 import argparse
 import base64
 import sys

@@ -1,7 +1,5 @@
 """`gossipsa authority revoke`, `rotate` and `end-upgrade`: each signs a new version of the trust list."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import time

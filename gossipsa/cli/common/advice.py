@@ -1,7 +1,5 @@
 """Advice for the operator, kept apart from output that may go to a file or a pipe."""
 
-from __future__ import annotations
-
 import sys
 import time
 

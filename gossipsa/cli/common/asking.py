@@ -1,7 +1,5 @@
 """Options and requests shared by the commands that talk to the running daemon."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Iterator
@@ -11,9 +9,13 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+lazy import msgspec
+
 from gossipsa.config_files.input_files import CONFIGURATION_BYTES_MAX, file_bytes
 from gossipsa.errors import ConfigurationError
 from gossipsa.plain_text import plain, plain_json, plain_values
+lazy from gossipsa.config_files.config_table import ConfigTable, toml_values
+lazy from gossipsa.daemon.admin.admin_client import TIMEOUT_S, ask_daemon
 
 CONFIG_FILE = Path("/etc/gossipsa/gossipsa.toml")
 ADMIN_SOCKET = Path("/run/gossipsa/admin.sock")
@@ -44,8 +46,6 @@ def add_json(parser: argparse.ArgumentParser) -> None:
 
 def print_json(value: object) -> None:
     """Print a value as indented JSON that is safe on a terminal."""
-    import msgspec  # noqa: PLC0415
-
     print(plain_json(msgspec.json.format(msgspec.json.encode(value)).decode()))
 
 
@@ -65,8 +65,6 @@ def ask(config: Path, op: str, **arguments: object) -> dict[str, Any]:
     Answers contain texts from clients and other gateways. Control characters in them are escaped here, for
     all commands and the web page, so that no such text can control the terminal or start a line of its own.
     """
-    from gossipsa.daemon.admin.admin_client import TIMEOUT_S, ask_daemon  # noqa: PLC0415
-
     within_s = _EXAMINATION_S if op == "doctor" else TIMEOUT_S
     answer = ask_daemon(admin_socket(config), {"op": op, **arguments}, within_s=within_s)
     # The answer to `metrics` is one text of many lines, whose labels the daemon has escaped.
@@ -103,8 +101,6 @@ def admin_socket(config: Path) -> Path:
         ) from None
     except OSError as error:
         raise ConfigurationError(f"{config}: cannot be read: {error.strerror}") from None
-    from gossipsa.config_files.config_table import ConfigTable, toml_values  # noqa: PLC0415
-
     try:
         table = ConfigTable(toml_values(data, file=config), file=config).take_table("admin")
         return table.take_path("socket", ADMIN_SOCKET)

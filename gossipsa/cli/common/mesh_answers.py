@@ -1,7 +1,5 @@
 """The gateways' answers to a mesh-wide query, and the gateways that gave none."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

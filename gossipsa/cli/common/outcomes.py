@@ -1,7 +1,5 @@
 """One line for the cost of a stop, and one for an entry of the failover history."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from gossipsa.core.model.ineligible_reasons import IneligibleReason

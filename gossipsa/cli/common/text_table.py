@@ -3,8 +3,6 @@
 Control characters in cells, such as in clients' identities, are escaped: see `plain_text.py`.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterable, Iterator, Sequence

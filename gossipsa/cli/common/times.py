@@ -1,7 +1,5 @@
 """Reads and formats times and durations for people."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import time
@@ -32,7 +30,7 @@ def _past_time(text: str) -> float:
             then = now.replace(hour=hour, minute=minute, second=second, microsecond=0)
             return (then - timedelta(days=then > now or text == "yesterday")).timestamp()
         return datetime.fromisoformat(text).timestamp()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise argparse.ArgumentTypeError(f"{text[:40]!r} is not a time. Give {_FORMS}") from None
 
 

@@ -3,8 +3,6 @@
 It uses only what the clients observed, because a gateway's own report of success proves nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum

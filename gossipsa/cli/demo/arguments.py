@@ -1,7 +1,5 @@
 """The command-line arguments of the demo and the playground."""
 
-from __future__ import annotations
-
 import argparse
 import os
 from dataclasses import dataclass

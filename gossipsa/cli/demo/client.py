@@ -11,8 +11,6 @@ It cannot start an IKE exchange, so it cannot reconnect: if the mesh loses its s
 It does no IO and has no clock. The caller passes in datagrams and the time.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import Counter
 from ipaddress import IPv4Address

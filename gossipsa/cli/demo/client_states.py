@@ -4,8 +4,6 @@ The demo has no IKE daemon. It draws random nonces and secrets, and gives the st
 first gateway.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from ipaddress import IPv4Address
 
@@ -15,7 +13,7 @@ from gossipsa.ipsec.security_association import ChildSa, ClientState, Identity, 
 from gossipsa.ipsec.traffic_selector import TrafficSelector
 from gossipsa.ipsec.transforms import EncryptionTransform
 
-Draw = Callable[[int], bytes]
+type Draw = Callable[[int], bytes]
 """Returns that many random bytes."""
 
 VIRTUAL_NETWORK = IPv4Address("10.77.0.0")

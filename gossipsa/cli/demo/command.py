@@ -1,7 +1,5 @@
 """`gossipsa demo`: a failover on this machine, in the terminal or in a browser."""
 
-from __future__ import annotations
-
 import argparse
 from functools import partial
 
@@ -15,6 +13,10 @@ from gossipsa.cli.demo.arguments import (
 )
 from gossipsa.cli.demo.hints import typed_command
 from gossipsa.errors import GossipsaError
+lazy from gossipsa.cli.demo.pair import show_pair
+lazy from gossipsa.cli.demo.playground import DaemonPlayground
+lazy from gossipsa.cli.demo.playground_page import serve_playground
+lazy from gossipsa.cli.demo.run import run_until_interrupted
 
 
 def add_demo(parser: argparse.ArgumentParser) -> None:
@@ -44,16 +46,10 @@ def _demo(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
         if getattr(options, name) != parser.get_default(name):
             parser.error(f"--{name} {'cannot be used with' if options.web else 'requires'} --web")
     if options.web:
-        from gossipsa.cli.demo.playground import DaemonPlayground  # noqa: PLC0415
-        from gossipsa.cli.demo.playground_page import serve_playground  # noqa: PLC0415
-
         check_playground(parser, options)
         mesh = DaemonPlayground(gateways=options.gateways, clients=options.clients)
         serve_playground(mesh, port=options.port)
         return
-    from gossipsa.cli.demo.pair import show_pair  # noqa: PLC0415
-    from gossipsa.cli.demo.run import run_until_interrupted  # noqa: PLC0415
-
     if options.out is None and options.format != parser.get_default("format"):
         parser.error("--format requires --out")
     chosen = demo_options(parser, options)

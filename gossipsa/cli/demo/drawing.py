@@ -1,16 +1,17 @@
 """A minimal vector drawing, saved as SVG without any library or in other formats with matplotlib."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from html import escape
 from pathlib import Path
 from typing import Literal
 
+lazy from matplotlib.figure import Figure
+lazy from matplotlib.patches import Polygon
+
 INK = "#1f2933"
 
-Point = tuple[float, float]
+type Point = tuple[float, float]
 
 _ALIGNMENTS = {"start": "left", "middle": "center", "end": "right"}
 _POINTS_PER_INCH = 72
@@ -86,10 +87,6 @@ class Drawing:
         return "\n".join((*lines, "</svg>", ""))
 
     def _save_with_matplotlib(self, file: Path) -> None:
-        # matplotlib is optional.
-        from matplotlib.figure import Figure  # noqa: PLC0415
-        from matplotlib.patches import Polygon  # noqa: PLC0415
-
         figure = Figure(figsize=(self.width / _POINTS_PER_INCH, self.height / _POINTS_PER_INCH))
         axes = figure.add_axes((0, 0, 1, 1), xlim=(0, self.width), ylim=(self.height, 0))
         axes.set_axis_off()

@@ -1,7 +1,5 @@
 """Starts gateway daemons as child processes, and queries them through their admin sockets."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -1,7 +1,5 @@
 """Follows the daemons' event files."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path

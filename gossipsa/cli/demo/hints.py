@@ -1,7 +1,5 @@
 """Commands that the demo suggests, in a form that works in the reader's shell."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

@@ -1,19 +1,14 @@
 """Runs the demo or the playground so that its daemons are stopped however it ends."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 import trio
 
 from gossipsa.errors import GossipsaError
 
-T = TypeVar("T")
 
-
-def run_interruptibly(work: Callable[[], Awaitable[T]]) -> T:
+def run_interruptibly[T](work: Callable[[], Awaitable[T]]) -> T:
     """Like `trio.run`, but SIGINT, SIGTERM and SIGHUP cancel the work, which lets it clean up.
 
     Raises:
@@ -34,7 +29,7 @@ def run_interruptibly(work: Callable[[], Awaitable[T]]) -> T:
     return results[0]
 
 
-async def _until_signal(work: Callable[[], Awaitable[T]]) -> list[T]:
+async def _until_signal[T](work: Callable[[], Awaitable[T]]) -> list[T]:
     results: list[T] = []
 
     async def run() -> None:

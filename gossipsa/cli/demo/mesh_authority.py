@@ -1,7 +1,5 @@
 """A temporary mesh authority that writes each gateway's key, mesh identity and trust list."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

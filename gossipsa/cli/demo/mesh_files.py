@@ -4,8 +4,6 @@ On Linux, all of 127.0.0.0/8 is local, so every gateway and client gets its own 
 standard ones, because a real IKE daemon may be running on the same host.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass

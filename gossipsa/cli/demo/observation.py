@@ -1,7 +1,5 @@
 """What a client observed. The demo's result depends on nothing else."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

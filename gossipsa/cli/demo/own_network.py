@@ -4,9 +4,6 @@ Each gateway has a network namespace. The clients are in the namespace of this p
 the gateways. Sockets that were opened earlier, such as the web page's, stay in the host's network.
 """
 
-from __future__ import annotations
-
-import ctypes
 import os
 import shutil
 import subprocess
@@ -17,7 +14,6 @@ from pathlib import Path
 
 from gossipsa.cli.demo.service_address import SERVICE_INDEX
 
-_CLONE_NEWUSER, _CLONE_NEWNET = 0x10000000, 0x40000000
 _GATEWAYS = IPv4Address("10.83.0.0")
 _CLIENTS = IPv4Address("10.83.128.0")
 _TOOLS = ("ip", "nft", "nsenter")
@@ -138,7 +134,7 @@ class OwnNetwork:
 def _leave_host_network() -> None:
     """Move this process to a new network namespace. Must be called before any thread is started."""
     user, group = os.geteuid(), os.getegid()
-    _unshare(_CLONE_NEWNET | (0 if user == 0 else _CLONE_NEWUSER))
+    os.unshare(os.CLONE_NEWNET | (0 if user == 0 else os.CLONE_NEWUSER))
     if user != 0:
         for name, text in (("setgroups", "deny"), ("uid_map", f"0 {user} 1"), ("gid_map", f"0 {group} 1")):
             Path("/proc/self", name).write_text(text, encoding="ascii")
@@ -150,19 +146,13 @@ def _new_namespace() -> int:
 
     def make() -> None:
         # unshare(2) moves only the calling thread.
-        _unshare(_CLONE_NEWNET)
+        os.unshare(os.CLONE_NEWNET)
         opened.append(os.open("/proc/thread-self/ns/net", os.O_RDONLY))
 
     thread = threading.Thread(target=make)
     thread.start()
     thread.join()
     return opened[0]
-
-
-def _unshare(what: int) -> None:
-    if ctypes.CDLL(None, use_errno=True).unshare(what):
-        error = ctypes.get_errno()
-        raise OSError(error, f"no network namespace: {os.strerror(error)}")
 
 
 def _search_path() -> str:

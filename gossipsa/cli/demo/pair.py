@@ -1,7 +1,5 @@
 """The demo's first part: two gateways share a service address, through a reboot and a power cut."""
 
-from __future__ import annotations
-
 import os
 import sys
 import tempfile

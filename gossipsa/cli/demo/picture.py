@@ -1,7 +1,5 @@
 """A picture of the demo: the moves of the pair's service address, and the failover by redirect."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

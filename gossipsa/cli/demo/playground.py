@@ -1,7 +1,5 @@
 """The playground: the demo's mesh, kept running while the user kills, reboots and disconnects gateways."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys
@@ -134,7 +132,7 @@ class DaemonPlayground:
     async def _reboot(self, gateway: GatewayProcess) -> None:
         try:
             await gateway.shut_down()
-        except (OSError, GossipsaError):
+        except OSError, GossipsaError:
             # The daemon was still starting, and has no clients.
             gateway.kill()
         await trio.sleep(_BOOT_S)

@@ -1,7 +1,5 @@
 """Serves the web page of a playground."""
 
-from __future__ import annotations
-
 import secrets
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The result of a run in words: the timeline, the clients' outage, and the checks."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from gossipsa.cli.demo.analysis import Failure, FailureKind, Silence, Verdict, spread

@@ -1,7 +1,5 @@
 """One run of the demo: start the mesh, connect the clients, kill a gateway, and check the result."""
 
-from __future__ import annotations
-
 import gc
 import os
 import sys

@@ -1,7 +1,5 @@
 """The table of gateways and their clients that the demo shows."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import groupby

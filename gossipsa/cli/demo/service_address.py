@@ -1,7 +1,5 @@
 """The demo's service address, and its clients."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The gateways and clients of a run, and their current state for the screen."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from itertools import takewhile

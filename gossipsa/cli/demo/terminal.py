@@ -1,7 +1,5 @@
 """The demo's output: lines that stay, and below them a view that is redrawn on a terminal."""
 
-from __future__ import annotations
-
 import os
 import textwrap
 from typing import IO

@@ -1,7 +1,5 @@
 """The steps of the failover, in chronological order."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from statistics import median_low

@@ -1,7 +1,5 @@
 """The clients' network IO: a socket, a sending task and a receiving task for each."""
 
-from __future__ import annotations
-
 import resource
 import time
 from collections.abc import Sequence

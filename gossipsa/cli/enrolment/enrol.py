@@ -1,7 +1,5 @@
 """`gossipsa enrol`: configures a gateway and joins the mesh with an enrolment key, in one unattended step."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import time

@@ -1,7 +1,5 @@
 """`gossipsa genkey` and `gossipsa request`: a gateway's private key, and its enrolment request."""
 
-from __future__ import annotations
-
 import argparse
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`gossipsa init`: surveys the host, shows and applies a plan, and prints the request to join a mesh."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import shlex
@@ -9,7 +7,7 @@ import socket
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from gossipsa.backends.addresses.settings import KINDS
 from gossipsa.backends.strongswan.files.configuration_file import find_file
@@ -43,8 +41,6 @@ from gossipsa.wire.enrolment import GatewayRequest, decode_gateway_request
 from gossipsa.wire.gateway_keys import SEED_BYTES
 from gossipsa.wire.identity import is_printable, make_request
 from gossipsa.wire.text_form import TextKind, to_text
-
-Parsed = TypeVar("Parsed")
 
 STRONGSWAN_CONF = find_file()
 _NAME_MAX = 64
@@ -294,7 +290,7 @@ def setup_options(arguments: argparse.Namespace) -> SetupOptions:
     )
 
 
-def _parsed(option: str, text: str, parse: Callable[[str], Parsed]) -> Parsed:
+def _parsed[Parsed](option: str, text: str, parse: Callable[[str], Parsed]) -> Parsed:
     try:
         return parse(text)
     except ValueError as error:

@@ -1,12 +1,9 @@
 """`gossipsa join`: installs the authority's token, starts gossipsa, and checks charon."""
 
-from __future__ import annotations
-
 import argparse
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TypeVar
 
 from gossipsa.backends.services import (
     ADDRESSES_UNIT,
@@ -49,8 +46,6 @@ from gossipsa.wire.enrolment import Invitation, decode_token
 from gossipsa.wire.identity import EnrolledIdentity
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.text_form import TextKind, to_text
-
-Read = TypeVar("Read")
 
 _WAIT_S = 30.0
 _POLL_S = 0.2
@@ -176,7 +171,7 @@ def _check(configuration: Configuration, invitation: Invitation) -> None:
         )
 
 
-def _present(read: Callable[[Path], Read], file: Path) -> Read | None:
+def _present[Read](read: Callable[[Path], Read], file: Path) -> Read | None:
     """The content of an existing file; None if it is missing or damaged, and so has to be written."""
     try:
         return read(file)

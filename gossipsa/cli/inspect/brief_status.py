@@ -1,7 +1,5 @@
 """Formats a gateway's status for one screen of a terminal. It does not grow with the clients."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import textwrap

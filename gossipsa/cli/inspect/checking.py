@@ -1,7 +1,5 @@
 """`gossipsa check`: validates the configuration and key files, without the daemon."""
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import socket
@@ -20,6 +18,8 @@ from gossipsa.core.mesh.trust_keeper import WARN_DAYS
 from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.plain_text import plain, plural
 from gossipsa.wire.keyring import Keyring
+lazy from gossipsa.backends.kernel.xfrm.codec.offload_modules import has_segmentation
+lazy from gossipsa.daemon.features.notify.checks import broken_programs
 
 ROAM_EVENTS = "charon.plugins.kernel-netlink.roam_events"
 _DAY_S = 86_400
@@ -144,14 +144,12 @@ def _absent_from_host(configuration: Configuration) -> Iterator[str]:
         for name in filter(None, names):
             try:
                 socket.if_nametoindex(name)
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 yield f'{key}: this host has no interface "{plain(name)}". `ip link` lists the names'
     for key, command in (("track.command", track.command), ("addresses.command", addresses.command)):
         if command and shutil.which(command[0]) is None:
             yield f'{key}: "{plain(command[0])}" is missing or not executable. Check its path and mode'
     if configuration.notify:
-        from gossipsa.daemon.features.notify.checks import broken_programs  # noqa: PLC0415
-
         yield from (
             plain(f"notify: {each.cause}") for each in broken_programs(configuration, is_sandboxed=False)
         )
@@ -159,8 +157,6 @@ def _absent_from_host(configuration: Configuration) -> Iterator[str]:
 
 def _kernel_complaints() -> Iterator[str]:
     """Warnings about kernel modules that harm IPsec, with or without gossipsa."""
-    from gossipsa.backends.kernel.xfrm.codec.offload_modules import has_segmentation  # noqa: PLC0415
-
     for family, module in ((socket.AF_INET, "esp4_offload"), (socket.AF_INET6, "esp6_offload")):
         if has_segmentation(family):
             yield (

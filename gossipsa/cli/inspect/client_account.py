@@ -1,7 +1,5 @@
 """Describes one client for people: its owner, and what would happen if the owner failed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import msgspec

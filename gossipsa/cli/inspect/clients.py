@@ -1,7 +1,5 @@
 """`gossipsa clients`: the clients that this gateway owns, or is a replica for."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Iterator, Sequence

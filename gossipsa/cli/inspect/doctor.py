@@ -1,12 +1,10 @@
 """`gossipsa doctor`: reports the faults of this gateway and of the mesh, each with cause and remedy."""
 
-from __future__ import annotations
-
 import argparse
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -32,8 +30,6 @@ from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.findings import OF_GATEWAY, Check, Examination, NotChecked, not_checked, problem
 from gossipsa.plain_text import plain
 from gossipsa.status import GatewayStatus, Happening
-
-T = TypeVar("T")
 
 _RECENT_S = 3_600.0
 _ATTEMPTS = 3
@@ -122,7 +118,7 @@ def _ask_mesh(options: argparse.Namespace, status: GatewayStatus) -> MeshReports
     )
 
 
-def _collect(
+def _collect[T](
     options: argparse.Namespace, op: str, kind: type[T], *, attempts: int
 ) -> tuple[dict[str, T], set[str], dict[str, Any]]:
     """Ask all gateways. Returns the usable answers, the gateways without one, and the daemon's last reply."""
@@ -136,7 +132,7 @@ def _collect(
             return found, silent, answer
 
 
-def _converted(answers: dict[str, Any], kind: type[T]) -> dict[str, T]:
+def _converted[T](answers: dict[str, Any], kind: type[T]) -> dict[str, T]:
     found = {}
     for name, answer in answers.items():
         try:

@@ -1,7 +1,5 @@
 """Polls the mesh for events, and returns each event once."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """`gossipsa events`: the events of all gateways, merged by time."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

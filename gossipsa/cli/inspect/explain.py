@@ -1,7 +1,5 @@
 """`gossipsa explain`: one client's owner, standbys and history."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Iterator

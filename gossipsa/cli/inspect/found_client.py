@@ -1,7 +1,5 @@
 """Merges the gateways' answers about a client into one description. The owner's answer has priority."""
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.cli.common.mesh_answers import MeshAnswers

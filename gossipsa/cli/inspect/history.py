@@ -1,7 +1,5 @@
 """`gossipsa history`: the failovers and planned moves of the whole mesh."""
 
-from __future__ import annotations
-
 import argparse
 
 import msgspec

@@ -1,7 +1,5 @@
 """`gossipsa members`: the gateways of the mesh."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from typing import Any

@@ -1,10 +1,10 @@
 """`gossipsa metrics`."""
 
-from __future__ import annotations
-
 import argparse
 import math
 from typing import Any
+
+lazy from prometheus_client.parser import text_string_to_metric_families
 
 from gossipsa.cli.command_parser import describe
 from gossipsa.cli.common.asking import add_config, add_json, ask, print_json
@@ -32,8 +32,6 @@ def _metrics(options: argparse.Namespace) -> None:
 
 def _read(text: str) -> list[dict[str, Any]]:
     """The samples in a metrics text, as Prometheus would parse them."""
-    from prometheus_client.parser import text_string_to_metric_families  # noqa: PLC0415
-
     return [
         {
             "name": sample.name,

@@ -4,8 +4,6 @@ This is narrower than health. An IKEv1 peer, a failed drill or a dead third gate
 waiting for this gateway would not change that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`gossipsa rehearse`: predicts what would happen to a gateway's clients if it failed now."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 
@@ -15,6 +13,7 @@ from gossipsa.cli.operate.verify import render
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import GatewayStatus, Rehearsal
+lazy from gossipsa.cli.operate.real_rehearsal import there_and_back
 
 _NO_COPY = "no-copy"
 
@@ -53,8 +52,6 @@ def add_rehearse(parser: argparse.ArgumentParser) -> None:
 
 def _rehearse(options: argparse.Namespace) -> None:
     if options.for_real is not None:
-        from gossipsa.cli.operate.real_rehearsal import there_and_back  # noqa: PLC0415
-
         result = there_and_back(options.config, options.for_real, quiet=options.json)
         if options.json:
             print_json(result)

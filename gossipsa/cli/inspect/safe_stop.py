@@ -1,7 +1,5 @@
 """`gossipsa status --safe-to-stop`: checks the standbys afresh, and says what a stop would cost."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 

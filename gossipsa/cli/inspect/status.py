@@ -1,7 +1,5 @@
 """`gossipsa status`: this gateway's health summary, its view of the mesh, and its clients."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 
@@ -14,6 +12,7 @@ from gossipsa.cli.inspect.safe_stop import require_safe_stop
 from gossipsa.cli.inspect.status_view import CLIENTS_SHOWN, render_status
 from gossipsa.daemon.health.summary import Health, assess
 from gossipsa.status import GatewayStatus
+lazy from gossipsa.cli.inspect.readiness import require_ready
 
 
 class StatusReport(GatewayStatus, frozen=True, kw_only=True):
@@ -81,9 +80,6 @@ def _status(options: argparse.Namespace) -> None:
         for line in render_status(status, all_clients=all_clients, health=health):
             print(line)
     if options.ready:
-        # Imported late: it loads most of the daemon.
-        from gossipsa.cli.inspect.readiness import require_ready  # noqa: PLC0415
-
         require_ready(options.config, status)
 
 

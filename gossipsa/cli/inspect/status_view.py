@@ -1,7 +1,5 @@
 """Formats a gateway's whole status: the health summary first, then the details."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.cli.common.advice import date

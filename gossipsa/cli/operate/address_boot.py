@@ -1,7 +1,5 @@
 """`gossipsa addresses boot`: adds the gateway's unused service addresses without the daemon."""
 
-from __future__ import annotations
-
 import os
 import socket
 import time

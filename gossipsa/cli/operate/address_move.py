@@ -1,7 +1,5 @@
 """Waits for the result of `gossipsa addresses move`: first for the address, then for its clients."""
 
-from __future__ import annotations
-
 import math
 import sys
 import time

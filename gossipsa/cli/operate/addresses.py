@@ -1,7 +1,5 @@
 """`gossipsa addresses`: lists, moves and pins service addresses."""
 
-from __future__ import annotations
-
 import argparse
 from contextlib import suppress
 from pathlib import Path
@@ -16,6 +14,8 @@ from gossipsa.config_files.spellings import host_address
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import AddressStatus, MemberStatus
+lazy from gossipsa.cli.operate.address_boot import take_free_addresses
+lazy from gossipsa.daemon.config import load_configuration
 
 _ACTIONS = ("list", "rehearse", "move", "pin", "unpin", "boot")
 _MINUTE_S, _HOUR_S, _DAY_S = 60, 3_600, 86_400
@@ -80,9 +80,6 @@ def add_addresses(parser: argparse.ArgumentParser) -> None:
 
 def _addresses(options: argparse.Namespace) -> None:
     if options.action == "boot":
-        from gossipsa.cli.operate.address_boot import take_free_addresses  # noqa: PLC0415
-        from gossipsa.daemon.config import load_configuration  # noqa: PLC0415
-
         take_free_addresses(load_configuration(options.config))
         return
     known = _ask(options.config)

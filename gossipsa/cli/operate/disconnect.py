@@ -1,7 +1,5 @@
 """`gossipsa disconnect`: ends a user's sessions on all gateways."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Iterator
 

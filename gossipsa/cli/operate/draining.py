@@ -1,7 +1,5 @@
 """`gossipsa drain` and `gossipsa undrain`."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

@@ -1,7 +1,5 @@
 """Lets a command that moves an address wait for the probes, and undo a move that has lost the address."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Collection

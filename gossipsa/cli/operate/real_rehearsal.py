@@ -1,7 +1,5 @@
 """`gossipsa rehearse --for-real CLIENT`: a switchover of one client to its standby and back."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

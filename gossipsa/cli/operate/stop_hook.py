@@ -1,7 +1,5 @@
 """`gossipsa drain --for-stop`: delays a stop of strongSwan until the daemon has drained the gateway."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

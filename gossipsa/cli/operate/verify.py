@@ -1,7 +1,5 @@
 """`gossipsa verify`: sends a synthetic client's packets through each standby, and reports where they end."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Iterator, Sequence
 from pathlib import Path

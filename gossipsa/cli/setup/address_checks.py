@@ -1,7 +1,5 @@
 """Refuses addresses that gossipsa or a client would take from another host, and warns of doubtful ones."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import suppress

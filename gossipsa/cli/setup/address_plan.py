@@ -1,7 +1,5 @@
 """Decides which address groups this gateway gets, and of which it is the home."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Iterator
 from dataclasses import replace

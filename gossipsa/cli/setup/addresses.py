@@ -1,7 +1,5 @@
 """Edits of the table `[addresses]`, expressed as options of the planner."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from ipaddress import ip_network

@@ -4,8 +4,6 @@ The first gateway's key endorses the recovery key, never the reverse. Endorsemen
 a key that the recovery key had endorsed could still sign trust lists after its retirement.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import time

@@ -4,8 +4,6 @@ Each run has a directory with a copy of each file that it edited, below the file
 is the result of the edit, which version 0.4.0 did not keep.
 """
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 import time

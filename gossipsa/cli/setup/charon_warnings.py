@@ -1,7 +1,5 @@
 """What the operator should know about strongSwan before agreeing to a restart of charon."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

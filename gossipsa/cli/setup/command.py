@@ -1,7 +1,5 @@
 """`gossipsa setup`: its help and options, and the choice of the procedure that they ask for."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 

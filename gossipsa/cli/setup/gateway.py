@@ -6,8 +6,6 @@
    restart must wait, the edits wait too: a reload of edited files would leave charon without its pools.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import time

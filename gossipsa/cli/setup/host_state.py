@@ -1,7 +1,5 @@
 """Looks for floating addresses on this host and its LANs, and removes what a stopped daemon has left."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 from collections.abc import Iterable, Sequence

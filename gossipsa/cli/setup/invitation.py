@@ -1,7 +1,5 @@
 """Prints the command with which other gateways join. Nothing of it is stored."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator, Mapping

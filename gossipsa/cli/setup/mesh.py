@@ -1,7 +1,5 @@
 """What setup asks the running daemon about the other gateways."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ That is the usual start of a single gateway whose clients are to keep their addr
 moved, the host would lose its subnet, its routes and the operator's session.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import closing
 

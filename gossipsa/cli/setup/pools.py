@@ -5,8 +5,6 @@ Normally the pools stay as they are, and the daemon reserves leases in them. The
 gateway then takes a part of a shared pool, which the operator's routes and firewall rules already cover.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -25,7 +23,7 @@ from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import IpNetwork
 from gossipsa.key_files import write_file
 
-Pools = dict[str, IpNetwork]
+type Pools = dict[str, IpNetwork]
 
 _FILE = "shared-pools"
 _SETTING = ("ike", "reserve_leases")
@@ -118,7 +116,7 @@ def choose_pools(
     return chosen
 
 
-_Used = Mapping[tuple[int, int, int], str]
+type _Used = Mapping[tuple[int, int, int], str]
 """Gateways by the IP version, first address and last address of their pools."""
 
 

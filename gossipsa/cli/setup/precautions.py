@@ -4,8 +4,6 @@ Failover works without them, so setup restarts nothing for them. They take effec
 program concerned.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Mapping
 from contextlib import suppress

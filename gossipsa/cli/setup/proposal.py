@@ -4,8 +4,6 @@ The command line wins over an existing gossipsa.toml, that over the inviting gat
 over what keepalived and the host suggest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Restoring the whole backup would bring back users and secrets that were removed since.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 from difflib import SequenceMatcher, unified_diff

@@ -4,8 +4,6 @@ Whenever the recovery key revokes, it becomes the only authority: a revoked host
 could admit itself again. The remaining gateways first get identities from the recovery key.
 """
 
-from __future__ import annotations
-
 import argparse
 import base64
 import time

@@ -1,7 +1,5 @@
 """The secret in the command for other gateways: an enrolment key, and what they must know to fit in."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -19,7 +17,7 @@ from gossipsa.wire.text_form import TextKind, to_text
 
 Setting = tuple[str, str, TomlValue]
 """A table, a key and a value of gossipsa.toml."""
-GatewayPools = Mapping[str, tuple[str, ...] | None]
+type GatewayPools = Mapping[str, tuple[str, ...] | None]
 """The pools of each gateway, as networks or ranges; None if they are unknown."""
 
 

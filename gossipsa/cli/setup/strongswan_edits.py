@@ -3,8 +3,6 @@
 These files may hold secrets, so an edit is described and never shown as a diff.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress

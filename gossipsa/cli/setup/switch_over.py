@@ -4,8 +4,6 @@ charon restarts while keepalived still has the addresses, so that its DELETEs re
 stops only once charon has proved to work with the new files.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """Asks the operator. Questions use the terminal itself, because standard input may carry a secret."""
 
-from __future__ import annotations
-
 import argparse
 import getpass
 import os

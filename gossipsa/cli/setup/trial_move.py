@@ -1,7 +1,5 @@
 """Moves each address group to another gateway and back, and checks it and its traffic."""
 
-from __future__ import annotations
-
 import argparse
 from contextlib import suppress
 from ipaddress import ip_address
@@ -65,7 +63,7 @@ class GroupMove:
             # Any gateway may remember a wrong route from an earlier move, until it drills during another.
             run_drills(self._config)
             self.bring_to(start)
-        except (GossipsaError, KeyboardInterrupt):
+        except GossipsaError, KeyboardInterrupt:
             with suppress(GossipsaError):
                 self.bring_to(start)
             say(f"{self._address} is on {self._seen().holder or 'no gateway'}.")

@@ -3,8 +3,6 @@
 gossipsa.toml and the record of edits go last, so the command can be repeated after an interruption.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Iterator
 from contextlib import suppress
@@ -181,7 +179,7 @@ class Undo:
                 and not may_restart(self._arguments, restart_cost(survey))
             ):
                 raise GossipsaError("nothing was undone. When clients may reconnect, add --restart-charon")
-        except (GossipsaError, KeyboardInterrupt):
+        except GossipsaError, KeyboardInterrupt:
             if self._others and not was_drained:
                 ask(self._config, "undrain")
             raise

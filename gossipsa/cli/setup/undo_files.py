@@ -1,7 +1,5 @@
 """Plans, shows and writes strongSwan's files and systemd's drop-ins for `gossipsa setup --undo`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

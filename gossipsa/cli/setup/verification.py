@@ -1,7 +1,5 @@
 """The end of a setup: compares the gateways, and runs the failover drills."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 import trio

@@ -1,19 +1,22 @@
 """`gossipsa client`: the client agent, which runs on VPN clients and not on gateways."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING, TextIO
+from typing import TextIO
+lazy import logging
+
+lazy import msgspec
 
 from gossipsa.cli.command_parser import describe
 from gossipsa.cli.common.asking import add_json, print_json
 from gossipsa.errors import ConfigurationError, GossipsaError
-
-if TYPE_CHECKING:
-    from gossipsa.agent.settings import ClientSettings
+lazy from gossipsa.agent.agent import run_client
+lazy from gossipsa.agent.report import read_report, sentences
+lazy from gossipsa.agent.settings import ClientSettings, gateway_complaint, load_client_settings
+lazy from gossipsa.backends.journal import JournalPriorities
+lazy from gossipsa.backends.kernel.architecture import require_supported
 
 _CLIENT_FILE = Path("/etc/gossipsa/client.toml")
 """Repeats `agent/settings.py`, because importing that module would load the configuration reader."""
@@ -68,12 +71,6 @@ def _client(options: argparse.Namespace) -> None:
     if options.what == "status":
         _status(settings, as_json=options.json)
         return
-    import logging  # noqa: PLC0415
-
-    from gossipsa.agent.agent import run_client  # noqa: PLC0415
-    from gossipsa.backends.journal import JournalPriorities  # noqa: PLC0415
-    from gossipsa.backends.kernel.architecture import require_supported  # noqa: PLC0415
-
     require_supported()
     priorities = JournalPriorities(sys.stderr)
 
@@ -86,10 +83,6 @@ def _client(options: argparse.Namespace) -> None:
 
 
 def _settings(options: argparse.Namespace) -> ClientSettings:
-    import msgspec  # noqa: PLC0415
-
-    from gossipsa.agent.settings import gateway_complaint, load_client_settings  # noqa: PLC0415
-
     settings = load_client_settings(options.config)
     for name in options.gateway:
         if complaint := gateway_complaint(name):
@@ -104,8 +97,6 @@ def _settings(options: argparse.Namespace) -> ClientSettings:
 
 
 def _status(settings: ClientSettings, *, as_json: bool) -> None:
-    from gossipsa.agent.report import read_report, sentences  # noqa: PLC0415
-
     report = read_report(settings.status_file, now_s=time.monotonic())
     if report is None:
         raise AgentAbsentError(

@@ -1,7 +1,5 @@
 """`gossipsa completion`: the bash and zsh completion scripts, which shtab derives from the parser."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`gossipsa ha-guard`: protects the HA link. The units and the package's scripts run most actions."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import signal
@@ -15,9 +13,15 @@ from gossipsa.backends.strongswan.settings import HA_LOCAL, HA_PORT, HA_REMOTE
 from gossipsa.cli.command_parser import describe
 from gossipsa.cli.common.asking import add_config
 from gossipsa.errors import GossipsaError
+lazy from gossipsa.backends.ha_guard import removal
+lazy from gossipsa.backends.ha_guard.charon_users import trusted_uids
+lazy from gossipsa.backends.ha_guard.removal import restore_charon_settings
+lazy from gossipsa.cli.common.advice import advise
+lazy from gossipsa.daemon.config import load_configuration
+lazy from gossipsa.daemon.process.shared_ha_socket import KEEPER, share_ha_socket
+lazy from gossipsa.daemon.process.supervisor import HA_SOCKET_NAME, inherited_sockets
 
 # The guard delays the boot, so each action imports what it needs.
-# ruff: noqa: PLC0415
 
 
 def add_ha_guard(parser: argparse.ArgumentParser) -> None:
@@ -56,8 +60,6 @@ def _add_status(parser: argparse.ArgumentParser) -> None:
 
 
 def _status(options: argparse.Namespace) -> None:
-    from gossipsa.daemon.config import load_configuration
-
     charon = load_configuration(options.config).charon if os.access(options.config, os.R_OK) else None
     protection = inspect_protection(charon.ha_local, charon.ha_remote) if charon else inspect_protection()
     if problems := protection.problems():
@@ -87,9 +89,6 @@ def _add_attach(parser: argparse.ArgumentParser) -> None:
 
 
 def _attach(options: argparse.Namespace) -> None:
-    from gossipsa.backends.ha_guard.charon_users import trusted_uids
-    from gossipsa.cli.common.advice import advise
-
     require_supported()
     uids = sorted(trusted_uids(options.user))
     attach(HA_PORT, uids)
@@ -122,8 +121,6 @@ def _add_hold(parser: argparse.ArgumentParser) -> None:
 
 
 def _hold(_: argparse.Namespace) -> None:
-    from gossipsa.daemon.process.supervisor import HA_SOCKET_NAME, inherited_sockets
-
     inherited = inherited_sockets(os.environ, pid=os.getpid()).get(HA_SOCKET_NAME)
     if inherited is None:
         raise GossipsaError("no HA socket was passed. Run `systemctl start gossipsa.socket` instead")
@@ -149,9 +146,6 @@ def _add_keep(parser: argparse.ArgumentParser) -> None:
 
 
 def _keep(options: argparse.Namespace) -> None:
-    from gossipsa.daemon.config import load_configuration
-    from gossipsa.daemon.process.shared_ha_socket import KEEPER, share_ha_socket
-
     charon = load_configuration(options.config).charon if os.access(options.config, os.R_OK) else None
     local, remote = (charon.ha_local, charon.ha_remote) if charon else (HA_LOCAL, HA_REMOTE)
     endings = {signal.SIGTERM, signal.SIGINT}
@@ -177,9 +171,6 @@ def _add_disable(parser: argparse.ArgumentParser) -> None:
 
 
 def _disable(options: argparse.Namespace) -> None:
-    from gossipsa.backends.ha_guard import removal
-    from gossipsa.cli.common.advice import advise
-
     if options.force:
         for consequence in removal.force_charon_settings_off():
             advise(f"warning: {consequence}")
@@ -203,8 +194,6 @@ def _add_restore(parser: argparse.ArgumentParser) -> None:
 
 
 def _restore(_: argparse.Namespace) -> None:
-    from gossipsa.backends.ha_guard.removal import restore_charon_settings
-
     if file := restore_charon_settings():
         print(f"{file} was restored. charon reads it when it is next restarted")
     else:

@@ -1,7 +1,5 @@
 """`gossipsa leave`: the daemon announces that it leaves the mesh, and stops."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 

@@ -1,11 +1,11 @@
 """`gossipsa notify`: runs the programs of `[[notify]]`."""
 
-from __future__ import annotations
-
 import argparse
 
 from gossipsa.cli.command_parser import describe
 from gossipsa.cli.common.asking import add_config
+lazy from gossipsa.daemon.config import load_configuration
+lazy from gossipsa.daemon.features.notify.runner import run
 
 
 def add_notify(parser: argparse.ArgumentParser) -> None:
@@ -20,9 +20,6 @@ def add_notify(parser: argparse.ArgumentParser) -> None:
 
 
 def _notify(options: argparse.Namespace) -> None:
-    from gossipsa.daemon.config import load_configuration  # noqa: PLC0415
-    from gossipsa.daemon.features.notify.runner import run  # noqa: PLC0415
-
     configuration = load_configuration(options.config)
     if configuration.notify:
         run(configuration)

@@ -1,7 +1,5 @@
 """`gossipsa restart`: replaces the running daemon with a new process."""
 
-from __future__ import annotations
-
 import argparse
 import time
 from pathlib import Path
@@ -9,6 +7,7 @@ from pathlib import Path
 from gossipsa.cli.command_parser import describe
 from gossipsa.cli.common.asking import add_config, admin_socket, ask_summary
 from gossipsa.errors import GossipsaError
+lazy from gossipsa.daemon.admin.admin_client import DaemonUnreachableError, ask_daemon
 
 _WITHIN_S = 90.0
 _ASKED_EVERY_S = 0.05
@@ -33,8 +32,6 @@ def add_restart(parser: argparse.ArgumentParser) -> None:
 
 def _restart(options: argparse.Namespace) -> None:
     """On success the old daemon exits without answering, so a closed connection is the good case."""
-    from gossipsa.daemon.admin.admin_client import DaemonUnreachableError, ask_daemon  # noqa: PLC0415
-
     before = _version(options.config)
     request = {"op": "restart"}
     if options.program is not None:
@@ -59,8 +56,6 @@ def _version(config: Path) -> str:
 
 def _version_of_next(config: Path) -> str:
     """Wait for the new daemon, and return its version. Raises GossipsaError after a timeout."""
-    from gossipsa.daemon.admin.admin_client import DaemonUnreachableError  # noqa: PLC0415
-
     end_s = time.monotonic() + _WITHIN_S
     while True:
         try:

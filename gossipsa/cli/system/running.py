@@ -1,7 +1,5 @@
 """`gossipsa run`: the daemon in the foreground."""
 
-from __future__ import annotations
-
 import argparse
 import ctypes
 import gc
@@ -10,10 +8,16 @@ import os
 import sys
 from pathlib import Path
 
+lazy import trio
+
 from gossipsa.cli.command_parser import describe
 from gossipsa.cli.common.advice import advise
 from gossipsa.cli.common.asking import add_config
 from gossipsa.errors import GossipsaError
+lazy from gossipsa.daemon.config import load_configuration
+lazy from gossipsa.daemon.features.guards.boot import guard_after_boot
+lazy from gossipsa.daemon.main import run_daemon
+lazy from gossipsa.daemon.process.lazy_imports import resolve_lazy_imports
 
 
 def add_run(parser: argparse.ArgumentParser) -> None:
@@ -48,10 +52,6 @@ def add_run(parser: argparse.ArgumentParser) -> None:
 
 
 def _guard(file: Path) -> None:
-    import trio  # noqa: PLC0415
-
-    from gossipsa.daemon.features.guards.boot import guard_after_boot  # noqa: PLC0415
-
     trio.run(guard_after_boot, file)
 
 
@@ -64,9 +64,6 @@ def _run(options: argparse.Namespace) -> None:
     # Imported objects live for ever, so collect only the youngest generation while importing.
     thresholds = gc.get_threshold()
     gc.set_threshold(10_000, 1_000_000)
-    from gossipsa.daemon.config import load_configuration  # noqa: PLC0415
-    from gossipsa.daemon.main import import_parts, run_daemon  # noqa: PLC0415
-
     configuration = load_configuration(options.config)
     if configuration.xfrm is not None:
         try:
@@ -74,11 +71,12 @@ def _run(options: argparse.Namespace) -> None:
             _guard(options.config)
         except GossipsaError as error:
             advise(f"warning: traffic to this gateway's former clients may leave unencrypted: {error}")
-    import_parts(configuration)
+    run = run_daemon  # Loads the daemon, so that its own imports are resolved too.
+    resolve_lazy_imports()
     gc.freeze()
     gc.set_threshold(*thresholds)
     _give_back_free_memory()
-    run_daemon(configuration, replaces=options.replace, ha_socket_directory=options.share_ha_socket)
+    run(configuration, replaces=options.replace, ha_socket_directory=options.share_ha_socket)
     # A successor may be waiting for this process to exit. Freeing many clients' state would take seconds.
     sys.stdout.flush()
     os._exit(0)

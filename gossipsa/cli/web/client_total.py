@@ -1,7 +1,5 @@
 """How many clients the mesh has, including those that no gateway reports while they move."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

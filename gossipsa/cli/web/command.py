@@ -1,7 +1,5 @@
 """`gossipsa page`: serves the web page of the mesh."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import secrets
@@ -13,6 +11,8 @@ from gossipsa.cli.common.asking import add_config, admin_socket, ask
 from gossipsa.cli.common.text_table import warning
 from gossipsa.config_files.config_table import parse_endpoint
 from gossipsa.identifiers import Endpoint
+lazy from gossipsa.cli.web.server import PageServer
+lazy from gossipsa.cli.web.watch import MeshWatch
 
 DEFAULT_LISTEN = "127.0.0.1:7948"
 _KEY_BYTES = 16
@@ -49,9 +49,6 @@ def _endpoint(text: str) -> Endpoint:
 
 
 def _page(options: argparse.Namespace) -> None:
-    from gossipsa.cli.web.server import PageServer  # noqa: PLC0415
-    from gossipsa.cli.web.watch import MeshWatch  # noqa: PLC0415
-
     listen: Endpoint = options.listen
     # Report a missing configuration file now, rather than later in the browser.
     admin_socket(options.config)

@@ -1,7 +1,5 @@
 """Merges the gateways' accounts of each takeover into one timeline, which the page can replay."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

@@ -1,7 +1,5 @@
 """The recent history of the mesh, for the page's graphs. It is kept in memory while the page is served."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 

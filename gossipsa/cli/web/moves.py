@@ -3,8 +3,6 @@
 It uses the new owners' events, because a gateway that reboots forgets its own.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 from collections import Counter, deque

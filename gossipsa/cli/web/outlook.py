@@ -1,7 +1,5 @@
 """The current state of the mesh for the web page: the health summary, and the gateways on the map."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Literal
@@ -20,7 +18,7 @@ from gossipsa.findings import named
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import AddressStatus, DrillResult, GatewayStatus, MemberStatus, Unserved, UnservedClient
 
-Level = Literal["well", "warning", "problem"]
+type Level = Literal["well", "warning", "problem"]
 
 _LEVELS: dict[State, Level] = {State.HEALTHY: "well", State.DEGRADED: "warning", State.CRITICAL: "problem"}
 

@@ -1,7 +1,5 @@
 """Decides which events the page hides by default."""
 
-from __future__ import annotations
-
 from gossipsa.status import Happening
 from gossipsa.wire.sessions import STRANGER_REASON
 

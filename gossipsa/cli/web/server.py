@@ -4,8 +4,6 @@ Each URL must contain an access key, because other local users, and any site tha
 open, can also connect to loopback. Host names in the `Host` header are refused, which prevents DNS rebinding.
 """
 
-from __future__ import annotations
-
 import hmac
 import logging
 import threading

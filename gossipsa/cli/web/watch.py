@@ -1,14 +1,12 @@
 """Queries a daemon for the web page. All browsers share each answer, for at least a second."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -31,8 +29,7 @@ from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain
 from gossipsa.status import ClientStatus, GatewayStatus, TakeoverAccount, Unserved
 
-T = TypeVar("T")
-Ask = Callable[..., dict[str, Any]]
+type Ask = Callable[..., dict[str, Any]]
 """Sends an admin request, given its name and arguments, and returns the answer. Raises GossipsaError."""
 
 _INTERVAL_S = 1.0
@@ -78,7 +75,7 @@ class ClientRow(msgspec.Struct, frozen=True, array_like=True):
     """None for a client of another gateway: only the owner knows."""
 
 
-class _Kept(Generic[T]):
+class _Kept[T]:
     """Caches an answer for an interval."""
 
     def __init__(self, find: Callable[[], T], interval_s: float = _INTERVAL_S) -> None:

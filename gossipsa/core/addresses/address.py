@@ -1,7 +1,5 @@
 """This gateway's state for one service address."""
 
-from __future__ import annotations
-
 from gossipsa.core.addresses.states import AddressState
 from gossipsa.core.failover.takeover.dead_gateways import IkeLiveness
 from gossipsa.core.model.address_messages import AddressClaim, HoldReason

@@ -1,7 +1,5 @@
 """Advertises this gateway's service addresses to the mesh, and places their clients' copies."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.core.addresses.address import NO_EPOCH, ServiceAddress

@@ -5,8 +5,6 @@ their probes are answered. It asks before its own probes time out, which saves t
 the clients.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from gossipsa.core.addresses.address import ServiceAddress

@@ -1,7 +1,5 @@
 """Returns a service address whose new holder cannot serve it, even to a drained gateway (rule R15)."""
 
-from __future__ import annotations
-
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.model.members import is_current, is_responsive
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress

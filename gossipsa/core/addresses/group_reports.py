@@ -4,8 +4,6 @@ Gateways are reconfigured one at a time, so their groups may differ, even in the
 share an address count as the same group.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from msgspec.structs import replace

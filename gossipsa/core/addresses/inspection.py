@@ -1,7 +1,5 @@
 """Builds the status of the known service addresses for operators."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from gossipsa.core.addresses.address import ServiceAddress

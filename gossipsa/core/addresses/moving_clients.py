@@ -1,7 +1,5 @@
 """Looks up the clients that are between two owners, in the state that the failover components share."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Protocol

@@ -1,7 +1,5 @@
 """The shared dependencies and base class of this package's components, which `ServiceAddresses` creates."""
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.core.addresses.moving_clients import Moves

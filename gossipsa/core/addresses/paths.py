@@ -11,8 +11,6 @@ waiting for. A client that sends nothing to the address, as after a redirect, is
 gateways that could hold the address are reachable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from gossipsa.core.addresses.moving_clients import Moves
@@ -43,7 +41,7 @@ _LISTEN_UPDATE_INTERVAL_NS = 100 * _MS
 _LISTEN_NS = 60_000 * _MS
 """How long to listen after the last probe. A client that is silent for this long is gone."""
 
-ClientPath = tuple[Endpoint, Endpoint]
+type ClientPath = tuple[Endpoint, Endpoint]
 """A path: our endpoint and the client's."""
 
 

@@ -1,7 +1,5 @@
 """Releases the clients that we still own on a service address that has moved to another gateway."""
 
-from __future__ import annotations
-
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.model.replication_messages import RecordVersion, ReleaseRecords, in_parts
 from gossipsa.core.replication.owned_record import OwnedRecord

@@ -1,7 +1,5 @@
 """Tells the failover code which gateway serves the clients of a service address."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container
 
 from gossipsa.core.addresses.address import ServiceAddress

@@ -1,7 +1,5 @@
 """Chooses the target when a service address moves for a drain, for failback, or to follow lost clients."""
 
-from __future__ import annotations
-
 from collections.abc import Container
 
 from gossipsa.core.addresses.address import ServiceAddress

@@ -1,7 +1,5 @@
 """Decides when it is this gateway's turn to take a dead holder's address, like priority and skew in VRRP."""
 
-from __future__ import annotations
-
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.part import AddressComponent
 from gossipsa.core.model.address_messages import STANDBYS_MAX

@@ -1,7 +1,5 @@
 """Probes the service addresses of the holders that ask for it, and reports what a holder cannot see."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 

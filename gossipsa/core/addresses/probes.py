@@ -11,8 +11,6 @@ to both ports of the standby's own address, which answers with THANKS. charon di
 bytes without a log line.
 """
 
-from __future__ import annotations
-
 import hashlib
 from enum import IntEnum
 

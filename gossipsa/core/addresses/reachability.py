@@ -8,8 +8,6 @@ A prober's failure may be its own. So the address moves only to a standby that a
 returns if that has not helped.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from dataclasses import dataclass, field
 from typing import NamedTuple

@@ -10,8 +10,6 @@ gateway is not cut off. Two things follow:
   draws the clients once there is none.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.places import AddressPlaces

@@ -1,7 +1,5 @@
 """Looks up the clients of this gateway's service addresses, and which gateways have their copies."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from typing import Protocol

@@ -13,8 +13,6 @@ A group of addresses has one state and one election, under its first address. Cl
 belong to the single addresses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 
 from gossipsa.core.addresses.address import ServiceAddress

@@ -10,8 +10,6 @@ from outside takes the last of their places. A standby that has failed its drill
 the others: a gateway without copies would lose the sessions.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 from functools import partial

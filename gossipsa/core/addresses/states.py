@@ -11,8 +11,6 @@
 An event that is not listed for a state is ignored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum
 

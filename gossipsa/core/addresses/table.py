@@ -1,7 +1,5 @@
 """The service addresses that this gateway has heard of."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.core.addresses.address import ServiceAddress

@@ -4,8 +4,6 @@ The home gateway stands for its address at once. A standby does so if the last h
 if the home gateway is missing or drained, as when only the standby returns from a power cut.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from gossipsa.core.addresses.address import ServiceAddress

@@ -1,7 +1,5 @@
 """Changes the attachments of owned clients, and reports when the replicas have the change."""
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.core.model.attachments import AttachmentError, with_attachment

@@ -5,8 +5,6 @@ changes through `part_table.py`, inputs through `input_router.py`, other gateway
 `message_router.py`, and the notifications of lower layers through `notification_router.py`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from random import Random

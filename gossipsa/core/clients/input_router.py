@@ -1,7 +1,5 @@
 """Routes inputs about clients, from the IKE daemon, the kernel and the operator, to the parts of the core."""
 
-from __future__ import annotations
-
 from gossipsa.core.clients.parts import Parts
 from gossipsa.core.failover.ends.ended_sessions import ORDERED
 from gossipsa.core.failover.keys.numbers import ceilings_after_takeover

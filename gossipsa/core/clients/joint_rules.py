@@ -13,8 +13,6 @@ They are applied at the end of each run to every client that changed, so no even
     J9  A `ClientContext` is closed when it has no pending work.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.failover.keys.numbers import RaisedCeilings
 from gossipsa.core.failover.keys.paced_rekeys import PacedRekeys
 from gossipsa.core.failover.ownership.connections import Connections

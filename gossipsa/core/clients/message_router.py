@@ -1,7 +1,5 @@
 """Routes other gateways' messages about clients and service addresses to the parts of the core."""
 
-from __future__ import annotations
-
 from gossipsa.core.clients.parts import Parts
 from gossipsa.core.failover.recovery.adoption import clients_named_in
 from gossipsa.core.model import address_messages as addresses

@@ -1,15 +1,9 @@
 """Routes the notifications that parts send upwards. `failover/state/notifications.py` explains each."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, IpAddress
-
-if TYPE_CHECKING:
-    from gossipsa.core.clients.parts import Parts
+lazy from gossipsa.core.clients.parts import Parts
 
 
 class NotificationRouter:

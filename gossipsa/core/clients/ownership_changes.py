@@ -1,7 +1,5 @@
 """Tells the driver which clients arrived at this gateway, changed or left in each run."""
 
-from __future__ import annotations
-
 from gossipsa.core.failover.state.client_contexts import ClientContexts
 from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause
 from gossipsa.core.model.outbox import Outbox

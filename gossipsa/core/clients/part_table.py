@@ -4,8 +4,6 @@ Within each step and for each membership change, handlers run from the top of th
 `scheduler.py` explains the steps, the changes and the priorities.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from gossipsa.core.clients.input_router import InputRouter

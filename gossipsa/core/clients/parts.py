@@ -4,8 +4,6 @@ A part gets the parts that it calls as arguments, so each is constructed after t
 here and gets one entry in `part_table.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 

@@ -5,8 +5,6 @@ scheduler calls them in the order of the table, and asks each part for its next 
 parts that deal with clients is in `part_table.py`; that of mesh housekeeping is in `gateway.py`.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterable, Mapping
 from enum import IntEnum, auto

@@ -4,8 +4,6 @@ Only one message is in flight, so flows never pile up ahead of records in the TC
 wait are merged, so a slow replica costs a bounded amount of memory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from itertools import islice
 
@@ -15,7 +13,7 @@ from gossipsa.identifiers import ClientId, Epoch
 _FIRST_TIMEOUT_NS = 2_000_000_000
 _LONGEST_TIMEOUT_NS = 64_000_000_000
 
-Current = Callable[[ClientId], tuple[Epoch, Mapping[bytes, Flow]] | None]
+type Current = Callable[[ClientId], tuple[Epoch, Mapping[bytes, Flow]] | None]
 """Returns the epoch and flows of a client; None if the replica should no longer get them."""
 
 

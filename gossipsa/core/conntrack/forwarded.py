@@ -3,8 +3,6 @@
 Without such an entry, the new owner sends from a port that the client's NAT does not admit.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.model.flows import UDP, Flow, addresses_of, source_of
 
 _UNCLAIMED_MAX = 4_096

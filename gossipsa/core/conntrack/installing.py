@@ -5,8 +5,6 @@ is installed. If they use a NAT address, they are written earlier, before the ad
 host would answer their packets with a reset.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.core.conntrack.scope import clients_of

@@ -1,7 +1,5 @@
 """Counts the flows that would not survive a failover, and reports each cause at most once a minute."""
 
-from __future__ import annotations
-
 from collections import Counter
 from enum import Enum
 

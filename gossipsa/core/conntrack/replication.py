@@ -4,8 +4,6 @@ Flows travel beside the record, never in it: no takeover and no record waits for
 client's flows once it has acknowledged the record, first all of them and then the changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import partial
 

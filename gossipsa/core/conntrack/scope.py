@@ -1,7 +1,5 @@
 """Decides which flows a client may have. An entry opens the firewall, so owner and replica both check."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from ipaddress import IPv4Network, IPv6Network, ip_network
 

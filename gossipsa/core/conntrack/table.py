@@ -1,7 +1,5 @@
 """The flows that this gateway knows: those of its own clients, and copies of other gateways' clients."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 from itertools import islice
 

@@ -4,8 +4,6 @@ The inputs are membership changes, service address moves, mesh messages, results
 messages. takeovers.py has the actions that the events trigger.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from functools import partial

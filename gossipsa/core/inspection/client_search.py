@@ -1,7 +1,5 @@
 """Matches an operator's search text against clients, by identity, address, client ID or SPI."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """The parts of a gateway's status that only its driver knows."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from gossipsa.core.model.ike_daemon import Unreported

@@ -3,8 +3,6 @@
 Both are bounded. The event log has the complete history.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict, deque
 from collections.abc import Iterator
 from itertools import islice

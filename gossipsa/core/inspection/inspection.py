@@ -1,7 +1,5 @@
 """Answers operators' queries about a running core, without affecting its behaviour."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, KeysView, Mapping, Sequence
 from itertools import takewhile
@@ -74,7 +72,7 @@ _FOUND_BY_OWNER = tuple(
     )
 )
 
-_Aspect = tuple[Version, str, int, str | None, tuple[tuple[str, str], ...], str, bool]
+type _Aspect = tuple[Version, str, int, str | None, tuple[tuple[str, str], ...], str, bool]
 """The cache key of a client's status: record version, role, acknowledged copies, why the client is
 unprotected (None for a copy), refusals by replicas, NAT state, and whether a redirect is unproven."""
 

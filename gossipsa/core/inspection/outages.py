@@ -3,11 +3,8 @@
 No IO: the core records its events here, and the web page queries the result.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.model.effects import Report
@@ -16,11 +13,8 @@ from gossipsa.core.model.members import is_running
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ikev2.identity_text import identity_text
 from gossipsa.status import ClientCourse, TakeoverAccount, TakeoverMoment, Unserved, UnservedClient
-
-if TYPE_CHECKING:
-    # `gossipsa status` imports this module, and need not load the mesh.
-    from gossipsa.core.mesh.mesh_view import MeshView
-    from gossipsa.core.replication.store import RecordStore
+lazy from gossipsa.core.mesh.mesh_view import MeshView
+lazy from gossipsa.core.replication.store import RecordStore
 
 TAKEOVERS_MAX = 8
 COURSES_MAX = 8_192

@@ -1,7 +1,5 @@
 """Predicts which standby would take over each client if a gateway died now. It changes no state."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial

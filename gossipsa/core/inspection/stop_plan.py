@@ -1,7 +1,5 @@
 """Predicts what stopping strongSwan, or rebooting this gateway, would cost. It changes no state."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from ipaddress import ip_address

@@ -3,8 +3,6 @@
 It also opens TCP connections in advance, and saves members' endpoints for the next start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from gossipsa.core.mesh.introductions import REMEMBERED_MAX

@@ -7,8 +7,6 @@ In this module, an attempt is the repeated introduction to one endpoint. An unan
 TCP, because UDP may be filtered.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from enum import Enum
 

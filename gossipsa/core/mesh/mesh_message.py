@@ -1,7 +1,5 @@
 """The union of all mesh messages, and the membership and trust messages. A payload holds one message."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import Meta

@@ -1,7 +1,5 @@
 """The core's mesh port: encrypts outgoing messages, and lets only authenticated messages in."""
 
-from __future__ import annotations
-
 import contextlib
 
 from gossipsa.core.mesh.contacts import Contacts

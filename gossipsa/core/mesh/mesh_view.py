@@ -1,7 +1,5 @@
 """The membership as failover and replica placement see it: SWIM's state, plus each gateway's metadata."""
 
-from __future__ import annotations
-
 from gossipsa.core.mesh.mesh_message import METADATA_DECODER, GatewayMetadata
 from gossipsa.core.replication.placement import Candidate
 from gossipsa.core.swim.messages import MemberState

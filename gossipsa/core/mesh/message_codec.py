@@ -1,7 +1,5 @@
 """Encodes and decodes mesh messages, skipping those that a later version has added."""
 
-from __future__ import annotations
-
 from typing import Annotated, get_args
 
 import msgspec

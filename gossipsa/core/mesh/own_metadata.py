@@ -1,7 +1,5 @@
 """This gateway's published metadata: capacity, IKE addresses, drain state, records and failed checks."""
 
-from __future__ import annotations
-
 from gossipsa.core.mesh.mesh_message import PROTOCOL_VERSION, GatewayMetadata
 from gossipsa.core.model.inputs import FaultsFound
 from gossipsa.core.model.settings import GatewaySettings

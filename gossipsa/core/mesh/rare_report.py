@@ -1,7 +1,5 @@
 """Rate-limits events that are normal and frequent in a mesh of mixed versions."""
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.core.model.outbox import Outbox

@@ -1,7 +1,5 @@
 """The recent refusals of mesh identities at first contact, in both directions, for the status."""
 
-from __future__ import annotations
-
 from gossipsa.status import RefusalStatus
 
 _REASONS = (

@@ -10,8 +10,6 @@ gateways still know them after the key has expired (see `Keyring`).
 An identity is public, and useless without the gateway's private keys, so any gateway may forward it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from random import Random
 from typing import Annotated

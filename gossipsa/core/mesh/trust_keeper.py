@@ -4,8 +4,6 @@ Each gateway periodically announces its version to one random member. A new vers
 once, so it spreads like gossip, and a gateway that misses it catches up soon after.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from random import Random
 

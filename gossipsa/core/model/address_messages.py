@@ -1,7 +1,5 @@
 """The messages between gateways about service addresses."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Annotated
 
@@ -181,4 +179,6 @@ class ReportProbes(Value, frozen=True, tag=124):
     """The port of the sender's own address at which a test has just arrived, or 0."""
 
 
-AddressMessage = ReportProbes | TellAddresses | AskForAddress | AnswerForAddress | GiveUpAddress | PassAddress
+type AddressMessage = (
+    ReportProbes | TellAddresses | AskForAddress | AnswerForAddress | GiveUpAddress | PassAddress
+)

@@ -4,8 +4,6 @@ Applications and gossipsa itself each have their own allowance for a client, so 
 other. The core never interprets a value.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """Joins the messages that a run has made for single clients, so that a large move needs few frames."""
 
-from __future__ import annotations
-
 from gossipsa.core.model.failover_messages import AnnounceOwnership
 from gossipsa.core.model.outbox import StateMessage
 from gossipsa.core.model.replication_messages import CLIENTS_A_MESSAGE_MAX, ReleaseRecords

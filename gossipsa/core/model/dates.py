@@ -5,8 +5,6 @@ shows now, so the receiver can convert the date to its own clock. A delay of tha
 younger, and never older.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import Meta

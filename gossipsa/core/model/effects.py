@@ -3,8 +3,6 @@
 An effect never implies success. Its result, if the core needs it, comes back as an input.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 
 import msgspec

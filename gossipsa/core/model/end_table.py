@@ -1,7 +1,5 @@
 """The table of ended sessions, and what of it has yet to be stored."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.core.model.effects import RememberEnds

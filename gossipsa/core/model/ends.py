@@ -1,7 +1,5 @@
 """What gateways remember of ended sessions, so that no copy, ticket or former owner brings one back."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """The messages between gateways about the ownership of clients: claims, announcements and switchovers."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """The messages with which a planned move of an address needs no exchange with its clients."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import Meta

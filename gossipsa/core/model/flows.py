@@ -9,8 +9,6 @@ A flow's two tuples are packed into bytes, because a gateway handles thousands o
 For ICMP, the identifier takes the place of the source port, and type and code that of the destination port.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import Meta

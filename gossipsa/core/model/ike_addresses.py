@@ -5,8 +5,6 @@ what clients and other gateways send to: membership, liveness probes, tickets an
 payloads use it. Without a NAT they are the same. A gateway has at most one pair for each address family.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Whether the local IKE daemon runs. `InputRouter` records it here, and all other parts read it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import Enum, auto
 from typing import NamedTuple

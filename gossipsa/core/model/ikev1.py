@@ -1,7 +1,5 @@
 """IKEv1 peers, which have no record but appear in the status as unprotected clients."""
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.core.model.ineligible_reasons import IneligibleReason

@@ -4,8 +4,6 @@ Both are sent as one text, such as `no-connection: charon has no connection name
 use only the keyword, so their number does not depend on the names of connections and clients.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """The inputs: what a driver reports to the core, including the results of effects."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum
 

@@ -1,7 +1,5 @@
 """The lifetimes with which a moved client's SAs age as if it had never moved."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

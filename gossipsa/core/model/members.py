@@ -1,7 +1,5 @@
 """The interface through which the parts of the core query membership. `MeshView` implements it."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress

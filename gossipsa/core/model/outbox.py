@@ -1,7 +1,5 @@
 """Collects the effects and messages of one run, until `Gateway` passes them to the driver."""
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.core.model import address_messages as addresses

@@ -12,8 +12,6 @@ can forge a keepalive, but only causes the redirect to be sent to one more addre
     an answer adds: | type of the first payload | 0 | length | Notify payloads: ADDITIONAL_IP*_ADDRESS |
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address
 

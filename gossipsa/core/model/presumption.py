@@ -1,7 +1,5 @@
 """Marks an ownership that the client has not confirmed, and says where its keys came from (rule R14)."""
 
-from __future__ import annotations
-
 import hashlib
 from typing import Annotated
 

@@ -3,8 +3,6 @@
 The core encrypts and relays them, and reads neither topic, number nor body. Answers never contain keys.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import Meta

@@ -1,7 +1,5 @@
 """Client records: what a replica must hold to resume a client."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Annotated
 

@@ -1,9 +1,7 @@
 """The messages between owners and replicas: records, counters, eligibility, recovery and audits."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 from msgspec import Meta
 
@@ -29,10 +27,8 @@ CLIENTS_A_MESSAGE_MAX = 256
 
 ListLength = Meta(max_length=CLIENTS_A_MESSAGE_MAX)
 
-Item = TypeVar("Item")
 
-
-def in_parts(
+def in_parts[Item](
     items: list[Item] | tuple[Item, ...], items_max: int = CLIENTS_A_MESSAGE_MAX
 ) -> Iterator[tuple[Item, ...]]:
     """Split a list into chunks that each fit into one message."""

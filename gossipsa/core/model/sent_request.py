@@ -5,8 +5,6 @@ answered on one IKE_SA, the one with the higher message ID is therefore the late
 know nothing of each other.
 """
 
-from __future__ import annotations
-
 from gossipsa.ipsec.security_association import IkeSpis, MessageId
 from gossipsa.wire.codec import Value
 

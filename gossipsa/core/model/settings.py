@@ -3,8 +3,6 @@
 The first paragraph of each field's docstring is its description in docs/reference/settings.md.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.config_files.setting_checks import SettingError, broken_rule, check_length, check_range

@@ -5,8 +5,6 @@ keyed with the owner's name, so an ID that was chosen to be alone in its shard a
 the next.
 """
 
-from __future__ import annotations
-
 import hashlib
 from functools import lru_cache
 
@@ -14,7 +12,7 @@ from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 
 SHARD_COUNT = 256
 
-ShardMap = tuple[tuple[GatewayInstance, ...], ...]
+type ShardMap = tuple[tuple[GatewayInstance, ...], ...]
 """The replicas of each shard of one owner, in takeover order."""
 
 NOWHERE: ShardMap = ((),) * SHARD_COUNT

@@ -12,8 +12,6 @@ The body has the IKE_SA as a record does, but no CHILD_SA keys. The CHILD_SAs ar
 that are never used, and are rekeyed before any traffic passes.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Sequence
 from typing import Annotated

@@ -21,8 +21,6 @@ Cleartext messages are not trusted. A failover completes only when the client an
 keys of its IKE_SA.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from enum import IntEnum
@@ -158,7 +156,7 @@ class Outcome(Value, frozen=True):
 
 
 SealedMessage = FetchTicket | Issued | Outdated
-ClearMessage = StandBy | BringTicket | Resume | Outcome
+type ClearMessage = StandBy | BringTicket | Resume | Outcome
 
 _KINDS: dict[int, type[SealedMessage | ClearMessage]] = {
     # These payload types are in IKEv2's range for private use.

@@ -1,7 +1,5 @@
 """The messages between gateways about tickets: ticket keys, and clients found after a restart."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import Meta

@@ -4,8 +4,6 @@ To a gateway whose cable is pulled, all other gateways look dead. Their silence 
 period in which the driver has shown the uplink to work, and the gateway takes nothing over otherwise.
 """
 
-from __future__ import annotations
-
 FAILURES_FOR_DOWN = 2
 """A link is down after this many failed checks in a row."""
 _SETTLING_NS = 1_500_000_000

@@ -1,7 +1,5 @@
 """Dispatches audit messages, with which an owner and its replicas find and repair differing copies."""
 
-from __future__ import annotations
-
 from gossipsa.core.model.outbox import Outbox, StateMessage
 from gossipsa.core.model.replication_messages import (
     AskCells,
@@ -13,7 +11,7 @@ from gossipsa.core.model.replication_messages import (
 from gossipsa.core.replication.audit import Audited, Auditor
 from gossipsa.identifiers import GatewayInstance
 
-AuditMessage = AuditShards | ShardDifference | AskCells | AskVersions | TellVersions
+type AuditMessage = AuditShards | ShardDifference | AskCells | AskVersions | TellVersions
 
 
 class RecordAntiEntropy:

@@ -11,8 +11,6 @@ normal retransmission.
 The replica is stateless: each request contains everything needed to answer it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import struct
 from collections import deque

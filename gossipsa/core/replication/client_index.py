@@ -1,16 +1,11 @@
 """An index from a key that clients may share (peer, virtual IP, IKE_SA) to client IDs."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, KeysView
-from typing import Generic, TypeVar
 
 from gossipsa.identifiers import ClientId
 
-K = TypeVar("K", bound=Hashable)
 
-
-class ClientIndex(Generic[K]):
+class ClientIndex[K: Hashable]:
     """A multimap from keys to clients, updated by the class that holds the records.
 
     Even an IKE_SA can belong to two clients, because a gateway that finds an IKE_SA without a record gives it

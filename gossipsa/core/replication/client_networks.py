@@ -1,7 +1,5 @@
 """The addresses by which flows belong to clients: the networks behind them, and their tunnels' ends."""
 
-from __future__ import annotations
-
 from gossipsa.core.model.flows import UDP
 from gossipsa.core.replication.client_index import ClientIndex
 from gossipsa.identifiers import ClientId

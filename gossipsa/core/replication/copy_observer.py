@@ -1,7 +1,5 @@
 """What the store and the lane ledger report at once, because prepared takeovers depend on it (rule R12)."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from gossipsa.identifiers import ClientId

@@ -4,8 +4,6 @@ Sequence numbers change with every packet, so they are sent separately from reco
 clients and is acknowledged as a whole.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.replication.in_flight import ResendTimer
 from gossipsa.identifiers import ClientId
 

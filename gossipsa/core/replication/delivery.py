@@ -1,7 +1,5 @@
 """The send queue for one replica: records waiting to be sent, and records not yet acknowledged."""
 
-from __future__ import annotations
-
 from gossipsa.core.model.replication_messages import CLIENTS_A_MESSAGE_MAX
 from gossipsa.core.model.settings import ReplicationSettings
 from gossipsa.core.replication.counter_delivery import CounterDelivery

@@ -3,8 +3,6 @@
 Keys and message IDs are excluded, because a rekey does not change which standbys can serve the client.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.identifiers import Secret

@@ -1,7 +1,5 @@
 """Distances to other gateways, rounded and with hysteresis so that RTT jitter does not move records."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from gossipsa.identifiers import GatewayName

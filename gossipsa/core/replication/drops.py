@@ -1,7 +1,5 @@
 """Asks gateways to drop copies of our records that they should no longer hold, until they acknowledge."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Mapping
 from itertools import islice
 

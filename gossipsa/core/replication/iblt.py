@@ -6,8 +6,6 @@ cells of their difference, and about 1.4 to 1.7 cells per differing symbol decod
 receiver requests further cells and keeps those it has.
 """
 
-from __future__ import annotations
-
 import hashlib
 import struct
 from collections.abc import Iterable, Sequence

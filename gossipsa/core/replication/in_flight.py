@@ -5,8 +5,6 @@ slow, and retransmissions make it slower: during a large failover, gateways woul
 duplicates. The timeout therefore adapts to the measured response time, as in RFC 6298.
 """
 
-from __future__ import annotations
-
 from gossipsa.identifiers import ClientId
 
 IN_FLIGHT_MAX = 1_024

@@ -1,14 +1,9 @@
 """Interning saves memory: 100,000 records refer to the same few gateways, epochs and lanes."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
-from typing import Generic, TypeVar
-
-V = TypeVar("V", bound=Hashable)
 
 
-class Interned(Generic[V]):
+class Interned[V: Hashable]:
     """A bounded table of immutable values.
 
     Args:

@@ -1,7 +1,5 @@
 """The lanes (reserved ranges of ESP sequence numbers) that this instance holds, by key."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 
 from gossipsa.core.replication.copy_observer import CopyObserver
@@ -9,7 +7,7 @@ from gossipsa.core.replication.interning import Interned
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ipsec.lanes import LaneBook, NumberRange, lanes_of
 
-KeyId = tuple[ClientId, int, GatewayInstance]
+type KeyId = tuple[ClientId, int, GatewayInstance]
 """Client, outbound SPI and creator. The SPI alone is not unique, because clients choose it."""
 
 _RETIRED_KEYS_MAX = 100_000

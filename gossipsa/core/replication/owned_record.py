@@ -1,7 +1,5 @@
 """A record that this gateway owns, with its replication state on each replica."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from types import MappingProxyType
 

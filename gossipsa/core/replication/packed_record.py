@@ -3,8 +3,6 @@
 Fields that are needed for lookups, or that change often, are kept decoded next to the bytes.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections import OrderedDict
 from collections.abc import Mapping

@@ -5,14 +5,12 @@ share their identities and the networks routed to them. The networks are taken f
 selectors as well as from virtual IPs, because charon reports virtual IPs later and some peers have none.
 """
 
-from __future__ import annotations
-
 import hashlib
 from operator import is_
 
 from gossipsa.ipsec.security_association import ClientState, Identity
 
-PeerKeys = tuple[bytes, ...]
+type PeerKeys = tuple[bytes, ...]
 """One digest per network behind a client. Two clients that share a digest are the same peer."""
 
 _KEY_BYTES = 8
@@ -35,7 +33,7 @@ def peer_keys(state: ClientState | None) -> PeerKeys:
         ike_sa.remote_eap_identity,
     )
     known = _LATEST.get(id(state.children))
-    if known is not None and all(map(is_, known[0], parts)):
+    if known is not None and all(map(is_, known[0], parts, strict=False)):
         return known[1]
     if len(_LATEST) >= _LATEST_MAX:
         _LATEST.clear()

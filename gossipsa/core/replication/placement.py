@@ -6,8 +6,6 @@ gateway's load thus spreads over its neighbours, and the nearest of the k takes 
 only the shards that it wins move, plus those of any candidate that it displaces.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from itertools import islice
 from math import exp

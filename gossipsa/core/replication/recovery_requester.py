@@ -4,8 +4,6 @@ If only gossipsa died, all state still exists: records on the replicas, SAs in t
 IKE daemon, which may still be serving the clients.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.core.model.record import ClientRecord

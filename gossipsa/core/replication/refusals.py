@@ -4,8 +4,6 @@ Each gateway is tried once per client, until something changes on that gateway. 
 client keeps its copy, so that it notices when it becomes eligible and can return the record if we restart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from gossipsa.core.model.ineligible_reasons import IneligibleReason

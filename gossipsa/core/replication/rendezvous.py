@@ -6,8 +6,6 @@ shards that it wins or loses move (Schindelhauer and Schomaker, "Weighted distri
 formula is that of J. Resch, 2015).
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection
 from math import log

@@ -5,8 +5,6 @@ replica's first copy of a key includes a grant of lanes. Later copies repeat the
 accepts only once. A record's shard determines its replicas.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Set
 

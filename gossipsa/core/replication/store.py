@@ -1,7 +1,5 @@
 """The replica's side of replication: stores copies of other gateways' records."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from itertools import chain

@@ -1,7 +1,5 @@
 """Tracks the owned clients that have too few acknowledged copies, and since when."""
 
-from __future__ import annotations
-
 from collections.abc import Container
 
 from gossipsa.identifiers import ClientId

@@ -1,7 +1,5 @@
 """Tracks the owned clients that no gateway could take over, with reasons and changes."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 

@@ -10,12 +10,9 @@ Comparisons run soon after a change and back off while nothing changes (`Exchang
 against the sender's rate limit. A sender whose request is refused asks another member.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
 from hashlib import blake2b
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -36,9 +33,7 @@ from gossipsa.core.swim.settings import SwimSettings
 from gossipsa.core.swim.targets import RandomSource
 from gossipsa.core.swim.token_bucket import TokenBucket
 from gossipsa.identifiers import BootId, GatewayName
-
-if TYPE_CHECKING:
-    from gossipsa.core.swim.node import Node
+lazy from gossipsa.core.swim.node import Node
 
 DECLARATIONS_MAX = 32
 """Maximum number of declarations per comparison about members that the other side considers alive. Each such

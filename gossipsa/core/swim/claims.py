@@ -13,19 +13,13 @@ Signatures are verified last, and only for updates that would change something. 
 per sender, with a much lower limit for those that fail.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from gossipsa.core.swim import credentials as statements
 from gossipsa.core.swim.credentials import Credentials
 from gossipsa.core.swim.member import Member, Ruling
 from gossipsa.core.swim.messages import EVIDENCE_MAX, MemberState, SuspicionConfirmation, Update
 from gossipsa.core.swim.token_bucket import SenderTokenBuckets, TokenBucket
 from gossipsa.identifiers import GatewayName
-
-if TYPE_CHECKING:
-    from gossipsa.core.swim.node import Node
+lazy from gossipsa.core.swim.node import Node
 
 VERIFICATIONS_PER_SECOND = 500
 """Sustained signature verifications per second and sender, which take about 5% of a CPU."""

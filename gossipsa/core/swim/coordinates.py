@@ -15,20 +15,16 @@ probes then refresh them. The probe rate is constant, so coordinates are older i
 hour with 1,000 gateways.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from math import hypot
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
 import msgspec
 
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import GatewayName
-
-if TYPE_CHECKING:
-    from gossipsa.core.swim.targets import RandomSource
+lazy from gossipsa.core.swim.targets import RandomSource
 
 DIMENSIONS = 8
 COORDINATE_BYTES = 3 * (DIMENSIONS + 2) + 2

@@ -5,8 +5,6 @@ kind, and msgspec encodes it deterministically. Statements do not name the mesh,
 that verifies them does.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 import msgspec

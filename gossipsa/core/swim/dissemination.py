@@ -5,8 +5,6 @@ updates. `GossipOutbox` collects the messages of one turn into a packet per rece
 space with updates.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from itertools import chain, islice
 

@@ -14,10 +14,6 @@ Every packet to the suspect carries the suspicion, so that it can refute it (`re
 incarnation arrives through `claims` and ends the suspicion in `accept`.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from gossipsa.core.swim.coordinates import CoordinateRefusedError
 from gossipsa.core.swim.member import Member
 from gossipsa.core.swim.messages import (
@@ -38,9 +34,7 @@ from gossipsa.core.swim.probe import Post, Probe
 from gossipsa.core.swim.reachability import Transport
 from gossipsa.core.swim.suspicion import DeclarationQueue, Suspicion
 from gossipsa.identifiers import BootId, GatewayName
-
-if TYPE_CHECKING:
-    from gossipsa.core.swim.node import Node
+lazy from gossipsa.core.swim.node import Node
 
 SOON = 8
 """A watched member may be probed early by 1/SOON of its interval, which batches probes and saves wakeups."""

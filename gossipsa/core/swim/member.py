@@ -1,7 +1,5 @@
 """The member table: each member's state, the precedence of updates, and the events that changes cause."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from enum import Enum
 from functools import lru_cache
@@ -70,7 +68,7 @@ class RoundTrip(msgspec.Struct):
         return min(max(self.smoothed_ns + slack_ns, settings.ack_wait_min_ns), settings.ack_wait_max_ns)
 
 
-ClaimKey = tuple[int, BootId, MemberState]
+type ClaimKey = tuple[int, BootId, MemberState]
 
 
 def claim_key(update: Update) -> ClaimKey:

@@ -6,8 +6,6 @@ a member's own data and each testimony also carry their author's signature (see 
 Every packet has its sender's instance ID, so the first packet after a restart reveals the restart.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """The container that connects the components of the membership protocol. They reach each other through it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from gossipsa.core.swim.anti_entropy import AntiEntropy

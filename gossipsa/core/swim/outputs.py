@@ -1,7 +1,5 @@
 """The outputs of the membership protocol: packets to send, and events."""
 
-from __future__ import annotations
-
 from enum import Enum
 
 import msgspec
@@ -190,4 +188,4 @@ Event = (
     | Stalled
 )
 Output = Send | Event
-Outputs = tuple[Output, ...]
+type Outputs = tuple[Output, ...]

@@ -5,8 +5,6 @@ is measured from when the previous ping was actually sent, so a local stall cost
 whole probe.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec
@@ -23,7 +21,7 @@ RESTARTS_MAX = 2
 REQUESTERS_MAX = 16
 """Maximum number of members on whose behalf one probe runs."""
 
-Post = tuple[GatewayName, Message]
+type Post = tuple[GatewayName, Message]
 """A receiver and the message for it."""
 
 

@@ -12,11 +12,8 @@ that share client state with us. A path that seems blocked is tested in every pr
 A partially reachable member stays alive. Only `failure_detection` declares members dead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from enum import Enum
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -24,9 +21,7 @@ from gossipsa.core.swim.messages import SILENT_MS_MAX, StreamAck, StreamPing
 from gossipsa.core.swim.outputs import MemberHalfDead, MemberWhole, MeshPath
 from gossipsa.core.swim.settings import MILLISECOND_NS, NEVER_NS, SECOND_NS
 from gossipsa.identifiers import GatewayName
-
-if TYPE_CHECKING:
-    from gossipsa.core.swim.node import Node
+lazy from gossipsa.core.swim.node import Node
 
 
 class Transport(Enum):

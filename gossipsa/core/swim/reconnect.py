@@ -5,10 +5,7 @@ as those stay in the table. They ping one at a time, and several at once when on
 grow with the number of failed members, nor with the mesh size: in a larger mesh each member pings less often.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -19,9 +16,7 @@ from gossipsa.core.swim.targets import RandomSource
 from gossipsa.core.swim.token_bucket import TokenBucket
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import GatewayName
-
-if TYPE_CHECKING:
-    from gossipsa.core.swim.node import Node
+lazy from gossipsa.core.swim.node import Node
 
 RECONNECTING_MEMBERS = 16
 """Average number of members that ping a failed member per interval. In a smaller mesh, all of them do."""

@@ -18,11 +18,8 @@ With more, an update that replaces one instance may be superseded by one that re
 issued again.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from ipaddress import ip_address
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -43,9 +40,7 @@ from gossipsa.core.swim.settings import SECOND_NS
 from gossipsa.core.swim.token_bucket import SenderTokenBuckets, TokenBucket
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import BootId, Endpoint, GatewayName
-
-if TYPE_CHECKING:
-    from gossipsa.core.swim.node import Node
+lazy from gossipsa.core.swim.node import Node
 
 RESTART_STEP = 1 << 20
 """A new instance jumps to the next multiple of this, above any refutation by its predecessor, known

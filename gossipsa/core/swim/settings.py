@@ -3,8 +3,6 @@
 The first paragraph of each field's docstring is its description in docs/reference/settings.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -206,7 +204,7 @@ POSITIVE = (
 )
 NOT_NEGATIVE = ("watched_max", "neighbours", "relays", "health_max", "stall_ns")
 
-Relation = tuple[Callable[[SwimSettings], bool], str]
+type Relation = tuple[Callable[[SwimSettings], bool], str]
 
 RELATIONS: tuple[Relation, ...] = (
     (

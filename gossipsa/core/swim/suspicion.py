@@ -10,8 +10,6 @@ and the daemon's lag, and `Hearing` tracks whether any member is heard at all. `
 of unstable members.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from heapq import heapify, heappop, heappush
 from math import log

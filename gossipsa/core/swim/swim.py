@@ -10,8 +10,6 @@ are pinged for as long as they stay in the table, which heals partitions (`recon
 a malicious member can do (`claims`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 from gossipsa.core.swim.coordinates import Coordinate

@@ -15,8 +15,6 @@ when it has been silent for its interval. Any packet resets the interval, so two
 need only one exchange.
 """
 
-from __future__ import annotations
-
 from bisect import bisect, insort
 from collections.abc import Callable, Collection, Iterator, Sequence
 from hashlib import blake2b

@@ -1,7 +1,5 @@
 """Token buckets, which limit the requests accepted from a sender and the rate of our own requests."""
 
-from __future__ import annotations
-
 from gossipsa.core.swim.settings import SECOND_NS
 from gossipsa.identifiers import GatewayName
 

@@ -9,8 +9,6 @@ So it is for a client that has moved without any CHILD_SA, because gossipsa had 
 liveness checks are answered, so it would not notice.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import Due
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
@@ -116,7 +114,7 @@ def _is_refusal(header: Header, data: bytes, ike_sa: IkeSa) -> bool:
         return False
     try:
         message = open_message(data, ike_keys_of(ike_sa))
-    except (IkeMessageError, CallerError):
+    except IkeMessageError, CallerError:
         return False
     return message.is_initiator != ike_sa.we_initiated and any(
         isinstance(each, Notify) and each.is_error and each.type not in _RETRIED for each in message.payloads

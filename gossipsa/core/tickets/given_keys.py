@@ -4,8 +4,6 @@ Keys are kept only in memory and forgotten after KEY_LIFE_NS, after which we can
 tickets. Each key is given to one instance of one gateway, so an owner can issue tickets only in its own name.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable
 

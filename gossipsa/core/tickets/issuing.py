@@ -5,8 +5,6 @@ which edition it has, and the same state and keys always give the same edition. 
 which clients have tickets.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Mapping
 

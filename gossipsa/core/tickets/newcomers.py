@@ -15,8 +15,6 @@ conflicts would never be resolved:
 A gateway is sent all such clients when it joins, and then each new one.
 """
 
-from __future__ import annotations
-
 from itertools import islice
 
 from gossipsa.core.failover.ownership.conflict import Conflicts

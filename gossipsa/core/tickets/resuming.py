@@ -12,8 +12,6 @@ What an unauthenticated sender can make this gateway do:
     a stolen or replayed ticket     one signature check, at most RESUMES_A_SECOND_MAX times a second
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from collections import deque

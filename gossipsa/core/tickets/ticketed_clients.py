@@ -9,8 +9,6 @@ rekeyed, but only when the agent fetches: a sleeping client would not answer, an
 its IKE_SA.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Iterator
 from itertools import islice

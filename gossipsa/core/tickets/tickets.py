@@ -1,7 +1,5 @@
 """Routes messages from client agents and gateways to the owner's side or the standby's side of tickets."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from gossipsa.core.failover.coordinator import Coordinator

@@ -1,11 +1,8 @@
 """Adds and removes service addresses on the host, as the core's effects request."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -24,15 +21,11 @@ from gossipsa.daemon.features.guards.move_guards import MoveGuards
 from gossipsa.daemon.metrics.counts import Count, Counts
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch, IpAddress
-
-if TYPE_CHECKING:
-    # Imported only for typing: these modules load pyroute2, which the in-memory kernel does not need.
-    from gossipsa.backends.addresses.backend import AddressBackend
-    from gossipsa.backends.addresses.client_packets import ClientPackets
-    from gossipsa.backends.addresses.host import PlacedAddress
-    from gossipsa.daemon.addresses.filtered_link import FilteredLink
-    from gossipsa.daemon.addresses.next_hops import NextHops
-
+lazy from gossipsa.backends.addresses.backend import AddressBackend
+lazy from gossipsa.backends.addresses.client_packets import ClientPackets
+lazy from gossipsa.backends.addresses.host import PlacedAddress
+lazy from gossipsa.daemon.addresses.filtered_link import FilteredLink
+lazy from gossipsa.daemon.addresses.next_hops import NextHops
 
 logger = logging.getLogger(__name__)
 

@@ -1,7 +1,5 @@
 """Reports changes of the gateway's IKE and mesh addresses to the core, and starts the `AddressHolder`."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Awaitable, Callable
 from ipaddress import ip_address
@@ -31,6 +29,14 @@ from gossipsa.daemon.metrics.counts import Counts
 from gossipsa.daemon.state.state_files import read_pins
 from gossipsa.errors import CallerError, KernelError
 from gossipsa.identifiers import GatewayName, IpAddress
+lazy from gossipsa.backends.addresses.backend import open_backend
+lazy from gossipsa.backends.addresses.client_packets import ClientPackets
+lazy from gossipsa.backends.addresses.host import HostAddresses, is_floating
+lazy from gossipsa.backends.addresses.lan import LanBackend
+lazy from gossipsa.backends.memory.addresses import MemoryBackend
+lazy from gossipsa.backends.memory.kernel import MemoryKernel
+lazy from gossipsa.daemon.addresses.filtered_link import FilteredLink
+lazy from gossipsa.daemon.addresses.next_hops import NextHops, has_routing_daemon
 
 logger = logging.getLogger(__name__)
 
@@ -125,9 +131,6 @@ class AddressWatch:
         await self._tell(request)
 
     def _open_memory_holder(self, configuration: Configuration) -> AddressHolder:
-        from gossipsa.backends.memory.addresses import MemoryBackend  # noqa: PLC0415
-        from gossipsa.backends.memory.kernel import MemoryKernel  # noqa: PLC0415
-
         assert isinstance(self._kernel, MemoryKernel)
         backend = MemoryBackend(self._kernel, configuration.address_backend)
         return AddressHolder(
@@ -140,14 +143,6 @@ class AddressWatch:
         )
 
     def _open_holder(self, configuration: Configuration) -> AddressHolder:
-        # Imported late: these modules load pyroute2, which the in-memory kernel does not need.
-        from gossipsa.backends.addresses.backend import open_backend  # noqa: PLC0415
-        from gossipsa.backends.addresses.client_packets import ClientPackets  # noqa: PLC0415
-        from gossipsa.backends.addresses.host import HostAddresses, is_floating  # noqa: PLC0415
-        from gossipsa.backends.addresses.lan import LanBackend  # noqa: PLC0415
-        from gossipsa.daemon.addresses.filtered_link import FilteredLink  # noqa: PLC0415
-        from gossipsa.daemon.addresses.next_hops import NextHops, has_routing_daemon  # noqa: PLC0415
-
         assert configuration.xfrm is not None
         host = HostAddresses()
 

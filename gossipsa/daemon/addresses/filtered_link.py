@@ -5,8 +5,6 @@ filter. The sign of this is that its router has just stopped answering pings, wh
 for the address. Neither is enough alone: routers may ignore pings, and switches may answer for dead hosts.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Tells the core which addresses the host has, so that it notices an IKE address that is missing."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 import trio

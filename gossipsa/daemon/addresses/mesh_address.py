@@ -1,7 +1,5 @@
 """Detects that the host's mesh address has been replaced by another address."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection
 
 import trio

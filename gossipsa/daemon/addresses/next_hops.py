@@ -4,8 +4,6 @@ A standby whose outer link is filtered beyond the router declares the owner dead
 address to no effect. Taking the linked addresses too, or exporting client routes, would stop all traffic.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tracks the local IKE addresses as the host's addresses and the IKE daemon's configuration change."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection
 
 import trio

@@ -3,8 +3,6 @@
 `admin_operations.py` lists the requests, and docs/reference/json.md describes them and their answers.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import errno
@@ -25,7 +23,6 @@ from gossipsa.daemon.admin.admin_operations import OPERATIONS
 from gossipsa.daemon.admin.mesh_questions import MeshQuestions
 from gossipsa.daemon.admin.request import Request, RequestError, RequestHandler, StreamHandler, client_of
 from gossipsa.daemon.metrics.counts import Count, Counts
-from gossipsa.daemon.metrics.metrics import load_library
 from gossipsa.daemon.process.version import own_version
 from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
 from gossipsa.errors import ConfigurationError, GossipsaError
@@ -141,7 +138,6 @@ class AdminRequests:
             case "summary":
                 return msgspec.structs.replace(self._actions.status(), clients=(), version=own_version())
             case "metrics":
-                await load_library()
                 return {"text": self._actions.metrics()}
             case "leave":
                 self._actions.leave()
@@ -315,7 +311,7 @@ def _decode_program(request: Request) -> Path | None:
 def _decode_trust(request: Request) -> bytes:
     try:
         return base64.b64decode(request.trust or "", validate=True)
-    except (ValueError, binascii.Error):
+    except ValueError, binascii.Error:
         raise RequestError("trust: must be base64") from None
 
 
@@ -325,7 +321,7 @@ def _decode_offer(request: Request) -> tuple[ClientId, ClientState]:
     try:
         client = bytes.fromhex(request.client)
         state = base64.b64decode(request.state, validate=True)
-    except (ValueError, binascii.Error):
+    except ValueError, binascii.Error:
         raise RequestError("client must be hexadecimal, and state must be base64") from None
     if len(client) != CLIENT_ID_BYTES:
         raise RequestError(f"client has {len(client)} bytes, but must have {CLIENT_ID_BYTES}")

@@ -1,7 +1,5 @@
 """A blocking client of the daemon's admin socket, for the command line."""
 
-from __future__ import annotations
-
 import errno
 import socket
 import stat
@@ -88,7 +86,7 @@ def _encode(request: dict[str, Any]) -> bytes:
 
 def follow_daemon(
     path: Path, request: dict[str, Any], *, within_s: float = TIMEOUT_S, may_idle: bool = True
-) -> Generator[dict[str, Any], None, None]:
+) -> Generator[dict[str, Any]]:
     """Sends one request and yields the lines of its endless answer. Raises like `ask_daemon`.
 
     With `may_idle`, `within_s` limits only the sending, because the daemon may have nothing to say for long.
@@ -166,7 +164,7 @@ def decode_answer(line: bytes) -> dict[str, Any]:
     """
     try:
         answer = msgspec.json.decode(line)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         answer = None
     if not isinstance(answer, dict):
         raise DaemonUnreachableError(

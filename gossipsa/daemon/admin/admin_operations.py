@@ -1,7 +1,5 @@
 """The operations of the admin socket. docs/reference/json.md is generated from this table."""
 
-from __future__ import annotations
-
 from gossipsa.daemon.admin.gateway_answers import Events, Found, TakeoversAnswer
 from gossipsa.daemon.declarations import Operation
 from gossipsa.daemon.features.registry import FEATURES

@@ -5,8 +5,6 @@ numbers that can be computed with, and names no gateway but the sender as its au
 `cli/common/asking.py` escapes them for the terminal.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 
@@ -88,7 +86,7 @@ def checked_answer(topic: str, answer: object, *, sender: str) -> Any:
     """
     try:
         typed = msgspec.convert(answer, _KINDS[topic])
-    except (msgspec.ValidationError, OverflowError):
+    except msgspec.ValidationError, OverflowError:
         raise InvalidAnswerError("a field is missing, or has a wrong type or an unknown value") from None
     _check_numbers(typed)
     return _attributed(typed, sender)

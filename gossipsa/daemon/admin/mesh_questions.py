@@ -3,12 +3,10 @@
 Queries to other gateways pass through the core as encrypted messages; see `core/model/questions.py`.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
 from itertools import islice
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 import trio
@@ -34,8 +32,6 @@ from gossipsa.errors import GossipsaError
 from gossipsa.findings import Examination
 from gossipsa.identifiers import ClientId, GatewayName
 from gossipsa.status import GatewayStatus, Rehearsal, StopCost
-
-T = TypeVar("T")
 
 _FRESH, _FRESH_PATIENCE_S = "fresh", 20.0
 """The subject of a `doctor` query that needs a new examination, and how long that may take."""
@@ -338,7 +334,7 @@ def _read(topic: str, answer: bytes, *, sender: GatewayName) -> Any:
         raise InvalidAnswerError("it is not a JSON object") from None
 
 
-async def _collect(found: Iterator[T | None], *, most: int) -> list[T]:
+async def _collect[T](found: Iterator[T | None], *, most: int) -> list[T]:
     """Collect up to `most` results, yielding regularly so that the gateway does not stall and appear dead."""
     taken: list[T] = []
     for index, each in enumerate(found, start=1):

@@ -1,7 +1,5 @@
 """A request on the admin socket, as its handlers get it."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Annotated
 
@@ -59,7 +57,7 @@ class Request(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """If true, clients that the drain cannot move are told to reconnect to another gateway."""
 
 
-RequestHandler = Callable[[Request], Awaitable[object]]
+type RequestHandler = Callable[[Request], Awaitable[object]]
 """Returns the answer, which is sent as JSON. Raises GossipsaError to refuse the request."""
 StreamHandler = Callable[[trio.abc.Stream], Awaitable[None]]
 """Keeps the connection, for a request without arguments. Raises GossipsaError to refuse the request."""

@@ -1,7 +1,5 @@
 """Finds the sessions that `gossipsa disconnect` means. Unlike `explain`, it accepts only exact names."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The answers about a user's sessions, from other gateways and to `gossipsa disconnect`."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import msgspec

@@ -1,10 +1,7 @@
 """Polls the kernel's ESP sequence numbers, and reports those that changed to the core."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -22,9 +19,7 @@ from gossipsa.daemon.metrics.counts import Count, Counts
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ClientState, SaCounters
-
-if TYPE_CHECKING:
-    from gossipsa.daemon.clients.witness import EspWitness
+lazy from gossipsa.daemon.clients.witness import EspWitness
 
 _COUNTERS_A_READING_MAX = 256
 _PACKETS_AHEAD_MAX = 1000

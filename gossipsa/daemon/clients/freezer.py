@@ -1,7 +1,5 @@
 """Carries out the effect `FreezeIke`."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import closing, suppress
 

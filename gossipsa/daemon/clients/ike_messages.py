@@ -1,7 +1,5 @@
 """IKE traffic that bypasses the IKE daemon: outgoing redirects, clients' responses, pinhole keepalives."""
 
-from __future__ import annotations
-
 import errno
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator

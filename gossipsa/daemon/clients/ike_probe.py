@@ -1,7 +1,5 @@
 """Sends liveness probes to other gateways' IKE daemons, and reports their responses."""
 
-from __future__ import annotations
-
 import errno
 import socket
 from collections.abc import Callable, Iterable

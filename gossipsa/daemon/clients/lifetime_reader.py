@@ -1,7 +1,5 @@
 """Keeps the core informed of the IKE daemon's timers, which it runs for imported SAs."""
 
-from __future__ import annotations
-
 import trio
 
 from gossipsa.backends.ike_daemon import IkeDaemon

@@ -1,7 +1,5 @@
 """The daemon's view of the clients that this gateway owns: their records, changes and attachments."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from itertools import count

@@ -5,8 +5,6 @@ clients that are awake. It does that only on suspicion: when the firewall has re
 probe, or the kernel has counted an ESP packet without a route.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Mapping, Set
 

@@ -1,7 +1,5 @@
 """Lists the IKE_SAs of each service address in the filter that keeps roaming clients there."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Counts the clients that have connected, but that the core does not know yet. They have no copy."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Set
 
 import trio

@@ -4,12 +4,10 @@ Each kind of object has one function that compares and repairs. It runs when the
 program's change, again while it fails, and in a slow sweep. Lost SAs are passed on to the reconciler.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Set
 from contextlib import ExitStack
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import trio
 
@@ -23,11 +21,9 @@ from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.plain_text import plural
-
-if TYPE_CHECKING:
-    from gossipsa.backends.kernel.xfrm.upkeep.kept import KeptObjects
-    from gossipsa.daemon.clients.witness import EspWitness
-    from gossipsa.daemon.config import Configuration
+lazy from gossipsa.backends.kernel.xfrm.upkeep.kept import KeptObjects
+lazy from gossipsa.daemon.clients.witness import EspWitness, watch_blocks
+lazy from gossipsa.daemon.config import Configuration
 
 SWEEP_S = 60.0
 """The sweep finds what no notification shows, such as a route that another one has replaced."""
@@ -82,8 +78,6 @@ class Upkeep:
         """Return the part that passes on to the core what these repairs miss, or fail to cure."""
         if self._kept is None or configuration.xfrm is None:
             return None
-        from gossipsa.daemon.clients.witness import EspWitness  # noqa: PLC0415 - Linux only
-
         witness = EspWitness(
             configuration.xfrm.ike_nat_port,
             self.replies,
@@ -111,8 +105,6 @@ class Upkeep:
         """Keep policies, guard tables and client routes until cancelled. Raises KernelError."""
         if self._kept is None:
             return
-        from gossipsa.daemon.clients.witness import watch_blocks  # noqa: PLC0415 - Linux only
-
         async with trio.open_nursery() as nursery:
             nursery.start_soon(watch_blocks, self._lift_surplus_blocks)
             nursery.start_soon(self.audit_clients)

@@ -1,7 +1,5 @@
 """Shows the core what the kernel does with the clients' packets, and lifts blocks that nothing holds."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
 

@@ -5,8 +5,6 @@ of a takeover. After an overflow it lacks the routes until its next scan, by def
 FRR needs no check: zebra exits on an overflow, and reads all routes when it is restarted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.backends.netlink.listeners import route_listeners

@@ -1,7 +1,5 @@
 """Checks charon's release, plugins, settings, connections and credentials. No IO."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Says which checks of charon lack the facts that they need. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.backends.strongswan.files.charon_configuration import Source

@@ -1,15 +1,13 @@
 """Facts about a running charon, from VICI and its configuration files. Secrets are only counted."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import trio
+lazy from cryptography import exceptions, x509
 
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.files.charon_configuration import (
@@ -27,9 +25,6 @@ from gossipsa.backends.strongswan.vici.vici_codec import ViciMessage, subsection
 from gossipsa.identifiers import IpAddress
 from gossipsa.ikev2.identity_text import comparable, identity_text
 from gossipsa.ipsec.security_association import Identity
-
-if TYPE_CHECKING:
-    from cryptography import x509
 
 VICI_PATHS = (Path("/run/charon.vici"), Path("/var/run/charon.vici"), Path("/run/strongswan/charon.vici"))
 """Where distributions put the VICI socket."""
@@ -347,9 +342,6 @@ def _data(listed: ViciMessage) -> bytes:
 
 def parse_certificate(der: bytes, *, has_private_key: bool) -> Certificate:
     """Never raises: a malformed certificate has no subject and no dates."""
-    # Slow to load, and not needed with preshared keys.
-    from cryptography import x509  # noqa: PLC0415
-
     try:
         parsed = x509.load_der_x509_certificate(der)
         subject, issuer = (
@@ -388,8 +380,6 @@ def parse_certificate(der: bytes, *, has_private_key: bool) -> Certificate:
 
 def _parse_crl(der: bytes) -> Crl | None:
     """None for a CRL that is malformed, or has no date for the next one."""
-    from cryptography import x509  # noqa: PLC0415
-
     with suppress(
         ValueError, TypeError, x509.InvalidVersion, x509.DuplicateExtension, x509.UnsupportedGeneralNameType
     ):
@@ -405,8 +395,6 @@ def _parse_crl(der: bytes) -> Crl | None:
 
 
 def _own_key(certificate: x509.Certificate) -> str:
-    from cryptography import exceptions, x509  # noqa: PLC0415
-
     with suppress(x509.ExtensionNotFound):
         return certificate.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value.digest.hex()
     with suppress(ValueError, exceptions.UnsupportedAlgorithm):
@@ -415,8 +403,6 @@ def _own_key(certificate: x509.Certificate) -> str:
 
 
 def _issuer_key(extensions: x509.Extensions) -> str:
-    from cryptography import x509  # noqa: PLC0415
-
     with suppress(x509.ExtensionNotFound):
         return (
             extensions.get_extension_for_class(x509.AuthorityKeyIdentifier).value.key_identifier or b""

@@ -1,7 +1,5 @@
 """Compares the settings of gateways with each other. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from ipaddress import ip_address, ip_network
 from itertools import combinations
@@ -19,7 +17,7 @@ _CLOCKS_APART_S = 60.0
 """A fifth of the clock skew that the validation of mesh identities tolerates."""
 _SHUNTS = frozenset({"PASS", "DROP"})
 
-Digests = Mapping[str, GatewayDigest]
+type Digests = Mapping[str, GatewayDigest]
 
 
 def compare(gateways: Digests, *, own: str, is_complete: bool = True) -> Iterator[Finding]:

@@ -1,7 +1,5 @@
 """Checks that the kernel's connection tracking table has room."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from gossipsa.daemon.finding_codes import Code
@@ -15,7 +13,7 @@ _FULL = 0.98
 def check_conntrack() -> list[Finding]:
     try:
         count, limit = (int((_SETTINGS / f"nf_conntrack_{each}").read_text()) for each in ("count", "max"))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         # The host tracks no connections.
         return []
     if not limit or count < _FULL * limit:

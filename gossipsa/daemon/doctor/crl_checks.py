@@ -4,8 +4,6 @@ With `revocation = strict` or `ifuri`, charon refuses a certificate whose newest
 can fetch a current one, or an OCSP response. Source: strongSwan, src/libstrongswan/plugins/revocation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 

@@ -1,7 +1,5 @@
 """A drop-in that systemd lacks. `gossipsa doctor` warns of it, and `gossipsa setup` writes it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import NamedTuple
 

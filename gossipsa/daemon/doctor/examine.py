@@ -1,7 +1,5 @@
 """Examines this gateway: gathers the facts and runs the checks on them."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Runs the checks of `gossipsa doctor` in the daemon: periodically, after changes, and on request."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from functools import partial
@@ -13,6 +11,7 @@ from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.conntrack_check import check_conntrack
 from gossipsa.daemon.finding_codes import Code
 from gossipsa.findings import Check, Examination, Finding, as_warnings
+lazy from gossipsa.daemon.doctor.examine import examine_safely
 
 _FIRST_S = 30.0
 """Gives charon and the mesh time to start."""
@@ -148,9 +147,6 @@ def _interval_s(findings: tuple[Finding, ...], before: set[Finding]) -> float:
 
 
 def _examine(configuration: Configuration) -> Examination:
-    # Imported late, to keep the daemon's start short.
-    from gossipsa.daemon.doctor.examine import examine_safely  # noqa: PLC0415
-
     return examine_safely(configuration, is_running=True)
 
 

@@ -3,8 +3,6 @@
 The rules are only read: no packet is sent. A packet counts as blocked only if the rules leave no doubt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from ipaddress import ip_address

@@ -3,8 +3,6 @@
 A client keeps its virtual IP when it fails over. This compares rules; it does not simulate the firewall.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import ip_network
 
@@ -14,7 +12,7 @@ from gossipsa.daemon.finding_codes import acknowledgement
 from gossipsa.findings import Check, Finding, GatewayDigest, named, warning
 from gossipsa.identifiers import IpAddress, IpNetwork
 
-_Bounds = tuple[IpAddress, IpAddress]
+type _Bounds = tuple[IpAddress, IpAddress]
 _SOURCE_NAT = frozenset({"MASQUERADE", "SNAT"})
 _DROPS = frozenset({"DROP", "REJECT"})
 _NO_VERDICT = frozenset({"", "LOG", "NFLOG", "TCPMSS", "MARK", "CONNMARK", "RETURN"})

@@ -1,7 +1,5 @@
 """Lists the host's forwarding, NAT and input rules, as iptables-save and nft print them."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil
@@ -184,7 +182,7 @@ def _match(text: str, *, is_negated: bool) -> AddressMatch:
                 networks += summarize_address_range(ip_address(first), ip_address(last))
             else:
                 networks.append(ip_network(first, strict=False))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return AddressMatch(text=text, networks=None, is_negated=is_negated)
     return AddressMatch(text=text, networks=tuple(networks), is_negated=is_negated)
 
@@ -207,7 +205,7 @@ def _output(command: list[str], failures: list[str]) -> str:
             timeout=_TIMEOUT_S,
             check=True,
         )
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         failures.append(f"{command[0]} failed")
         return ""
     return done.stdout

@@ -1,7 +1,5 @@
 """Works out what firewall rules may do to a packet. A condition that is not understood may go either way."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """Checks for charon's `forecast` plugin, which Debian installs and enables together with `ha`. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from gossipsa.backends.strongswan.files.charon_configuration import CharonConfiguration

@@ -5,8 +5,6 @@ its own "local" route to the address, which has no metric, and keeps the connect
 is removed.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Iterator
@@ -68,7 +66,7 @@ def _installed_version() -> re.Match[str] | None:
                 timeout=_TIMEOUT_S,
                 check=False,
             )
-        except (OSError, subprocess.SubprocessError):
+        except OSError, subprocess.SubprocessError:
             continue
         if version := _VERSION.match(done.stdout):
             return version

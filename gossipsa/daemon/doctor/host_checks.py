@@ -1,7 +1,5 @@
 """Checks the host's clock, addresses, ports and kernel against gossipsa's configuration. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from gossipsa.backends.ha_guard.protection import Protection, describe_foreign

@@ -1,7 +1,5 @@
 """Reads the facts about the host that a gateway depends on."""
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os
@@ -153,7 +151,7 @@ def is_clock_synchronised(gaps: list[NotChecked]) -> bool:
     try:
         answer = ctypes.CDLL(None, use_errno=True).adjtimex(ctypes.create_string_buffer(_TIMEX_BYTES))
         number = ctypes.get_errno()
-    except (OSError, AttributeError):
+    except OSError, AttributeError:
         answer, number = -1, errno.ENOSYS
     if answer < 0:
         gaps.append(

@@ -4,8 +4,6 @@ Drills come from a gateway, use UDP port 4500, and go to the standby's own addre
 only known peers on purpose, so it counts as a problem only if another gateway of the address is more open.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import ip_address
 

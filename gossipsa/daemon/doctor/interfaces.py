@@ -1,7 +1,5 @@
 """The host's network interfaces: addresses with names, MTUs, and where the default route goes."""
 
-from __future__ import annotations
-
 import errno
 import socket
 import sys
@@ -89,7 +87,7 @@ def mtu_of(interface: str) -> int | None:
     """The MTU of an interface; None if there is no such interface."""
     try:
         return int((_INTERFACES / interface / "mtu").read_text())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

@@ -3,8 +3,6 @@
 Source: keepalived.conf(5).
 """
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Iterator, Sequence

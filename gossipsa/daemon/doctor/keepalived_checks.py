@@ -1,7 +1,5 @@
 """Checks that keepalived does not move an address that clients or gossipsa use. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from gossipsa.daemon.config import Configuration

@@ -1,7 +1,5 @@
 """Reads the syntax of keepalived.conf(5): blocks, includes, parameters and conditions."""
 
-from __future__ import annotations
-
 import glob
 import os
 import re

@@ -1,7 +1,5 @@
 """Checks that charon's memory, which holds the clients' keys, reaches neither swap nor a core dump."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Checks that clients could log in: each connection's certificate, and its EAP methods. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """Checks the settings of charon that slow down the failover of many clients. No IO."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """Checks the mesh and the clients, by the status that the running daemons report. No IO."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Combines what all gateways report into the result of `gossipsa doctor`. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 

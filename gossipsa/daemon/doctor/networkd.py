@@ -3,8 +3,6 @@
 Sources: networkd.conf(5), systemd.network(5) and systemd.syntax(7).
 """
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Iterable, Iterator, Mapping
@@ -30,7 +28,7 @@ _KEPT |= dict.fromkeys(("dhcp-on-stop", "dynamic-on-stop"), "dynamic-on-stop")
 _DELETES_ROUTES_DESPITE_KEEP = frozenset((257, patch) for patch in range(4))
 """The releases in which `KeepConfiguration=yes` does not protect routes."""
 
-_Assignment = tuple[str, str]
+type _Assignment = tuple[str, str]
 """`Section.Key`, and the value."""
 
 

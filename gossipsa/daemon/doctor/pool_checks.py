@@ -1,7 +1,5 @@
 """Checks the pools of virtual IPs of one gateway. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from ipaddress import ip_network
 

@@ -1,7 +1,5 @@
 """Checks systemd-networkd's settings, the limits of charon's unit, and ESP offload."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator, Mapping
 
@@ -22,7 +20,7 @@ from gossipsa.findings import Check, Outcome, named, not_checked, warning
 from gossipsa.identifiers import IpAddress, IpNetwork
 
 _ANSWER_WAIT_S = 5.0
-_ByLink = dict[str, list[IpAddress | IpNetwork]]
+type _ByLink = dict[str, list[IpAddress | IpNetwork]]
 
 
 def check_precautions(

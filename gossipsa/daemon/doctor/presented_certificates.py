@@ -4,8 +4,6 @@ A connection keeps the certificate with which it was loaded, and VICI lists only
 charon has two certificates with that subject, whether or not the connections were reloaded.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import struct
@@ -69,7 +67,7 @@ def _ask(charon: Endpoint, identity: str) -> Certificate | None:
                 request = exchange.send(udp.recv(0xFFFF).removeprefix(_NON_ESP_MARKER))
     except StopIteration as end:
         return parse_certificate(end.value, has_private_key=True)
-    except (OSError, GossipsaError, LookupError, ValueError, struct.error):
+    except OSError, GossipsaError, LookupError, ValueError, struct.error:
         return None
 
 

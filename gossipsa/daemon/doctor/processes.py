@@ -1,7 +1,5 @@
 """Finds the running processes of other programs on this host."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Checks that the programs exist which run only when an address or a client arrives."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Wording that the remedies of several checks share."""
 
-from __future__ import annotations
-
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
 
 FILE_OF_INIT = "gossipsa.conf"

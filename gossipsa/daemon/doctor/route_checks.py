@@ -1,7 +1,5 @@
 """Checks what `install_routes = no` does to the gateway's own traffic to a site. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator
 
 from gossipsa.backends.strongswan.vici.sa_listing import AddressRange

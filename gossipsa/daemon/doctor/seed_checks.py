@@ -1,7 +1,5 @@
 """Checks that the DNS names in `[mesh] seeds` resolve."""
 
-from __future__ import annotations
-
 import trio
 
 from gossipsa.config_files.seeds import SeedName

@@ -1,7 +1,5 @@
 """Checks site-to-site tunnels for what neither the guards nor the prediction of a failover cover."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from itertools import product
 from typing import NamedTuple

@@ -3,15 +3,13 @@
 A standby refuses a client whose inbound SPI it already uses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
 from gossipsa.findings import Check, Finding, GatewayDigest, Outcome, named, not_checked, warning
 
-SpiRange = tuple[int, int]
+type SpiRange = tuple[int, int]
 """The first and the last SPI."""
 
 SPI_SETTINGS = ("charon.spi_min", "charon.spi_max")

@@ -1,7 +1,5 @@
 """Checks the settings of children that only swanctl.conf or ipsec.conf shows, and VICI does not. No IO."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 

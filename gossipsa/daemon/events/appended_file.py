@@ -1,7 +1,5 @@
 """An append-only log file that supports rotation by other programs."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

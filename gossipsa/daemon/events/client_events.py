@@ -1,7 +1,5 @@
 """The events about clients: their copies, failovers, planned moves and sequence numbers."""
 
-from __future__ import annotations
-
 from gossipsa.daemon.declarations import EventKind
 
 REPLICATION = (

@@ -5,8 +5,6 @@ from this catalogue. Declare a new event in its feature's `feature.py`, or else 
 modules. A test fails if the code reports an event that is not declared.
 """
 
-from __future__ import annotations
-
 import logging
 
 from gossipsa.daemon.declarations import EventKind

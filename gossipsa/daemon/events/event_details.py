@@ -3,8 +3,6 @@
 They are replaced where an event is shown to people. JSON output keeps them.
 """
 
-from __future__ import annotations
-
 import re
 
 _TERMS = {

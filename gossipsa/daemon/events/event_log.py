@@ -1,7 +1,5 @@
 """The event log: one line for each event, and for each message from Python's `logging`."""
 
-from __future__ import annotations
-
 import logging
 import re
 import threading
@@ -25,7 +23,7 @@ from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import GatewayName
 from gossipsa.plain_text import encodable, plain
 
-LineFormat = Literal["text", "json"]
+type LineFormat = Literal["text", "json"]
 
 _LINES_A_SECOND_MAX = 200
 """The rate limit for each event that names no client. Unauthenticated hosts can trigger some of these."""

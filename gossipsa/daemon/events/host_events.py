@@ -1,7 +1,5 @@
 """The events about service addresses, charon, the kernel and the daemon itself."""
 
-from __future__ import annotations
-
 from gossipsa.daemon.declarations import EventKind
 
 SERVICE_ADDRESSES = (

@@ -1,7 +1,5 @@
 """Writes log lines from background threads, so that a blocked log never stalls a takeover."""
 
-from __future__ import annotations
-
 import os
 import threading
 from collections import deque
@@ -149,7 +147,7 @@ class _Sink:
             try:
                 self._stream.write("".join(lines))
                 self._stream.flush()
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 self._lose(len(lines))
                 raise
             return
@@ -184,5 +182,5 @@ class _Sink:
 def _descriptor_of(stream: LineStream) -> int | None:
     try:
         return stream.fileno()
-    except (OSError, ValueError, AttributeError):
+    except OSError, ValueError, AttributeError:
         return None

@@ -1,7 +1,5 @@
 """The events about gateways, their mesh identities and their messages."""
 
-from __future__ import annotations
-
 from gossipsa.daemon.declarations import EventKind
 
 MEMBERSHIP = (

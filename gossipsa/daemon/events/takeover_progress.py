@@ -1,7 +1,5 @@
 """Reports the progress of takeovers on this gateway once a second, while any is running."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 import trio

@@ -4,22 +4,18 @@ Commands such as `gossipsa status` load every feature's `feature.py`. It therefo
 `doctor` checks inside the methods that use them.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, ClassVar, NamedTuple
+from typing import ClassVar, NamedTuple
 
 from gossipsa.daemon.declarations import EventKind, Family, Operation
 from gossipsa.daemon.health.conditions import Reason
 from gossipsa.findings import GatewayDigest, Outcome
 from gossipsa.status import GatewayStatus
-
-if TYPE_CHECKING:
-    from gossipsa.daemon.config import Configuration
-    from gossipsa.daemon.doctor.charon_facts import CharonFacts
-    from gossipsa.daemon.doctor.firewall_rules import FirewallHook
-    from gossipsa.daemon.features.task import OpenTask
+lazy from gossipsa.daemon.config import Configuration
+lazy from gossipsa.daemon.doctor.charon_facts import CharonFacts
+lazy from gossipsa.daemon.doctor.firewall_rules import FirewallHook
+lazy from gossipsa.daemon.features.task import OpenTask
 
 
 class MeshFacts(NamedTuple):
@@ -28,7 +24,7 @@ class MeshFacts(NamedTuple):
     own: str
     """The gateway on which the command runs."""
     digests: Mapping[str, GatewayDigest]
-    firewall: Iterable[FirewallHook]
+    firewall: "Iterable[FirewallHook]"  # noqa: UP037 - the class would otherwise load the checks
     """This host's rules, as far as they could be listed."""
     status: GatewayStatus | None = None
     """The status of `own`."""

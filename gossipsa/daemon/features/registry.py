@@ -1,7 +1,5 @@
 """The list of features. The rest of the daemon knows them only through it."""
 
-from __future__ import annotations
-
 from gossipsa.daemon.features.address_requests.feature import AddressRequestsFeature
 from gossipsa.daemon.features.applications.feature import ApplicationsFeature
 from gossipsa.daemon.features.arrivals.feature import ArrivalsFeature

@@ -1,7 +1,5 @@
 """The tasks of all features as one object, which `service` calls."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import trio

@@ -1,7 +1,5 @@
 """`Task`: the running part of a feature. `Daemon` is what it may use."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -29,7 +27,7 @@ from gossipsa.identifiers import ClientId, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.status import GatewayStatus, Rehearsal
 
-EffectHandler = Callable[[Any], None]
+type EffectHandler = Callable[[Any], None]
 """Takes an effect of the type for which it is listed."""
 
 
@@ -165,4 +163,4 @@ class Task:
         return {}
 
 
-OpenTask = Callable[[Daemon], Task]
+type OpenTask = Callable[[Daemon], Task]

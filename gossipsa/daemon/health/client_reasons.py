@@ -1,7 +1,5 @@
 """Judges whether clients are served, and whether they would fail over."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 

@@ -1,7 +1,5 @@
 """The conditions that the health summary reports. This is the only place that assigns their severities."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Self
 

@@ -1,7 +1,5 @@
 """Picks out what breaks clients' traffic or logins: for the other gateways, and for the cost of a stop."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec.structs import replace
@@ -16,6 +14,7 @@ from gossipsa.daemon.health.outcome_reasons import outcome_reasons
 from gossipsa.daemon.health.summary import assess, finding_reason
 from gossipsa.findings import Check, Finding, GatewayDigest
 from gossipsa.status import DrillResult, Fault, GatewayStatus, StopCost
+lazy from gossipsa.daemon.doctor.comparison import compare
 
 _SHARED = (
     Condition.CLIENTS_NOT_SERVED,
@@ -42,9 +41,6 @@ def own_faults(status: GatewayStatus) -> tuple[Fault, ...]:
 
 def compared_findings(digests: Mapping[str, GatewayDigest], *, own: str, is_complete: bool) -> list[Finding]:
     """What `gossipsa doctor` finds by comparing the gateways."""
-    # Imported late, to keep the daemon's start short.
-    from gossipsa.daemon.doctor.comparison import compare  # noqa: PLC0415
-
     outcomes = (each for feature in FEATURES for each in feature.check_mesh(MeshFacts(own, digests, ())))
     return [
         *compare(digests, own=own, is_complete=is_complete),

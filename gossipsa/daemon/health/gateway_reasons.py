@@ -1,7 +1,5 @@
 """Judges the gateways of the mesh, their mesh identities and the service addresses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from gossipsa.core.drain import DrainReason

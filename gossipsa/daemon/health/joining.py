@@ -4,8 +4,6 @@
 in between, so its charon is no reason for the others to be critical.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace

@@ -5,8 +5,6 @@ the others a notice, and they fetch its examination and status. While there is a
 of it ask again, so that a lost notice cannot leave an alarm standing.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Reports the clients and addresses that do not work, although every part seems to be in order."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.daemon.health.conditions import Condition, Reason, reason

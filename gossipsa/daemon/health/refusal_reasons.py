@@ -1,7 +1,5 @@
 """Explains refused mesh identities, on the gateway that refuses and on the one that is refused."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.daemon.health.conditions import Condition, Reason, reason

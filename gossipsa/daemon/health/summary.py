@@ -1,7 +1,5 @@
 """Computes the health summary: one state, one line of text, and the reasons with their remedies."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Sequence
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """Formats the health summary for a terminal, in the same way for `status` and `doctor`."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterator

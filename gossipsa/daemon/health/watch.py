@@ -1,7 +1,5 @@
 """Observes what the health summary needs and the core does not know. No failover depends on it."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Callable, Iterable
 

@@ -1,7 +1,5 @@
 """Counters of the daemon's own IO, such as packets sent, received, dropped and refused."""
 
-from __future__ import annotations
-
 from collections import Counter
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """Help texts for the counters and gauges of the daemon's sockets and queues, the kernel and charon."""
 
-from __future__ import annotations
-
 from gossipsa.daemon.features.registry import FEATURES
 
 COUNTERS = {

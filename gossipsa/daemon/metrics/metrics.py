@@ -1,13 +1,11 @@
 """A gateway's metrics, and their rendering by prometheus-client."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from importlib import import_module
 from types import SimpleNamespace
 
-import trio
+lazy from prometheus_client import PROCESS_COLLECTOR, generate_latest
+lazy from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.daemon.declarations import Family, gauge, labelled_gauge
@@ -168,16 +166,8 @@ def metric_families(
     )
 
 
-async def load_library() -> None:
-    """Import prometheus-client before the first rendering. It would delay the start, or stall the core."""
-    await trio.to_thread.run_sync(import_module, "prometheus_client")
-
-
 def render_text(families: Iterable[Family], *, prefix: str = PREFIX) -> str:
     """Render metrics in the Prometheus text format."""
-    from prometheus_client import generate_latest  # noqa: PLC0415
-    from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily  # noqa: PLC0415
-
     metrics = []
     for family in families:
         kind = CounterMetricFamily if family.kind == "counter" else GaugeMetricFamily
@@ -198,8 +188,6 @@ def _with_plain_integer(line: str) -> str:
 
 def process_families() -> tuple[Family, ...]:
     """The standard metrics of this process, named without `PROCESS_PREFIX`."""
-    from prometheus_client import PROCESS_COLLECTOR  # noqa: PLC0415
-
     return tuple(
         Family(
             sample.name.removeprefix(f"{PROCESS_PREFIX}_"),

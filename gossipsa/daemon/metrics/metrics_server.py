@@ -1,7 +1,5 @@
 """Serves metrics over HTTP, for Prometheus to read at /metrics."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from functools import partial
@@ -10,7 +8,7 @@ import trio
 
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon.declarations import Family
-from gossipsa.daemon.metrics.metrics import PROCESS_PREFIX, load_library, process_families, render_text
+from gossipsa.daemon.metrics.metrics import PROCESS_PREFIX, process_families, render_text
 from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import Endpoint
@@ -89,7 +87,6 @@ async def _serve(
             ):
                 method = await _read_method(stream)
                 if method:
-                    await load_library()
                     await stream.send_all(_answer(method, collect))
         finally:
             free.release()

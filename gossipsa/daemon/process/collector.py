@@ -5,8 +5,6 @@ A full collection visits every object that could be part of a cycle, including s
 cycles, so objects that survive a young collection are frozen (`gc.freeze`) and skipped from then on.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Callable, Mapping
 from typing import Any

@@ -4,8 +4,6 @@ The new process (the successor) loads everything while the old one still runs, a
 release that cannot start, or an invalid configuration, therefore never replaces a working daemon.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal
@@ -169,7 +167,7 @@ def listening_process(path: Path) -> int | None:
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as stream:
         try:
             stream.connect(str(path))
-        except (FileNotFoundError, ConnectionRefusedError):
+        except FileNotFoundError, ConnectionRefusedError:
             return None
         except OSError as error:
             raise GracefulRestartError(f"{path}: {error.strerror}") from None

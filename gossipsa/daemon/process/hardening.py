@@ -1,7 +1,5 @@
 """Protects keys in memory: disables swapping, core dumps, and debugging by the same user."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import resource
@@ -34,7 +32,7 @@ def _lock_memory(libc: ctypes.CDLL) -> list[str]:
     # With a finite limit, later allocations would fail once it is reached.
     try:
         resource.setrlimit(resource.RLIMIT_MEMLOCK, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         # CAP_IPC_LOCK ignores the limit. Without that capability, a limit of 0 makes mlockall fail.
         resource.setrlimit(resource.RLIMIT_MEMLOCK, (0, resource.getrlimit(resource.RLIMIT_MEMLOCK)[1]))
     # MCL_ONFAULT: otherwise every thread's whole stack becomes resident.

@@ -6,8 +6,6 @@ It checks the parent again only if the PID changes, and accepts a change only fr
 systemd has inherited the successor, the successor passes the role to a shell, which passes it back.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

@@ -3,8 +3,6 @@
 The packages' Python is built for an old glibc, and therefore lacks `os.pidfd_open`.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import select

@@ -5,8 +5,6 @@ in a common directory, and at its start takes it from the other. While either on
 bound and charon's messages queue.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

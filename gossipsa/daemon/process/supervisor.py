@@ -1,10 +1,10 @@
 """The systemd service protocols: sd_listen_fds(3), sd_notify(3) and sd_watchdog_enabled(3)."""
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Callable, Mapping, MutableMapping
+
+lazy import trio
 
 HA_SOCKET_NAME = "ha"
 _FIRST_DESCRIPTOR = 3
@@ -70,9 +70,6 @@ async def feed_watchdog(
     Args:
         is_well: returns whether the daemon has made progress within the given number of seconds.
     """
-    # Imported late: `gossipsa ha-guard hold` uses this module, and charon waits for it at boot.
-    import trio  # noqa: PLC0415
-
     interval_s = watchdog_interval_s(environment, pid=pid)
     if interval_s is None:
         return

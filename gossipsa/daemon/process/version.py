@@ -1,7 +1,5 @@
 """The version of this program."""
 
-from __future__ import annotations
-
 from gossipsa import __version__
 
 

@@ -4,8 +4,6 @@ The list follows from the declarations in `Configuration`. Errors about unknown 
 and the settings reference is generated from it.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple, get_args, get_type_hints
 
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings

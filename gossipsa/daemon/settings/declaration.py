@@ -4,8 +4,6 @@ From these declarations follow the reading of the file, the suggestions for miss
 applies and reports, and the settings reference.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable, Iterator
 from dataclasses import KW_ONLY, dataclass
@@ -14,7 +12,7 @@ from typing import Any
 
 from gossipsa.config_files.config_table import ConfigTable
 
-ReadKey = Callable[[ConfigTable, str], object]
+type ReadKey = Callable[[ConfigTable, str], object]
 _MS_PER_S = 1_000
 
 

@@ -1,7 +1,5 @@
 """Reloads the configuration, the trust list and the mesh identity, as far as that needs no restart."""
 
-from __future__ import annotations
-
 import dataclasses
 import logging
 import time

@@ -8,8 +8,6 @@ A gateway on which only gossipsa was stopped is not missed, but its charon may s
 is remembered separately, unless it was drained or has been removed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from ipaddress import ip_address

@@ -9,14 +9,12 @@ None is secret or required: without them a gateway starts from its configuration
 The `write_*` functions raise OSError on failure, and then leave the previous contents in place.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from ipaddress import ip_address, ip_network
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from gossipsa.backends.kernel.backend import Destination
 from gossipsa.backends.reconciler.routes import MOVED_SITES_MAX
@@ -40,8 +38,6 @@ from gossipsa.wire.identity import IdentityError, MeshIdentity, decode_identity
 from gossipsa.wire.keyring import PEERS_MAX
 from gossipsa.wire.text_form import LaterFormatError, TextKind, refuse_later_format
 from gossipsa.wire.trust import TrustList
-
-Item = TypeVar("Item")
 
 TRUST_FILE = "trust"
 MEMBERS_FILE = "members"
@@ -225,7 +221,7 @@ def _kept_identities(directory: Path) -> tuple[MeshIdentity, ...]:
         return ()
 
 
-def _read_list(
+def _read_list[Item](
     file: Path, parse: Callable[[str], Item], items_max: int, bytes_max: int = _BYTES_MAX
 ) -> tuple[Item, ...]:
     """Parse a file with one item per line. A missing or invalid file gives no items."""

@@ -1,7 +1,5 @@
 """Writes the state files in a worker thread, so that a slow or full disk does not block the daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -33,7 +31,7 @@ from gossipsa.daemon.state.state_files import (
 )
 from gossipsa.errors import ConfigurationError
 
-Remembered = (
+type Remembered = (
     RememberTrust
     | RememberMembers
     | RememberCalledOwners

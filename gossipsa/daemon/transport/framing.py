@@ -1,7 +1,5 @@
 """Framing of the mesh's TCP connections: a big-endian u32 length, then the payload. No IO."""
 
-from __future__ import annotations
-
 import struct
 
 from gossipsa.errors import PeerError

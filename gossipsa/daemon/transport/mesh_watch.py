@@ -1,7 +1,5 @@
 """Reports when this gateway has seeds but reaches no other gateway, which leaves its clients unprotected."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import trio

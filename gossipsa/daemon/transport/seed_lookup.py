@@ -1,7 +1,5 @@
 """Resolves the DNS name of a seed with the host's resolver, for the daemon and for `doctor`."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -13,7 +11,7 @@ from gossipsa.config_files.seeds import SeedName
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import Endpoint, IpAddress
 
-Resolve = Callable[[str], Awaitable[tuple[IpAddress, ...]]]
+type Resolve = Callable[[str], Awaitable[tuple[IpAddress, ...]]]
 """Returns the addresses of a host name. Raises OSError."""
 
 _THREADS_MAX = 8

@@ -1,7 +1,5 @@
 """Keeps the core's list of seeds current: resolves DNS names, and follows reloads."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from itertools import chain
 

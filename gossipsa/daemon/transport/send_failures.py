@@ -1,7 +1,5 @@
 """Turns packets that the host could not send into `send-failed` events, at a bounded rate."""
 
-from __future__ import annotations
-
 import errno
 import os
 from dataclasses import dataclass

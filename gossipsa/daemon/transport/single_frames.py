@@ -4,8 +4,6 @@ The address is unverified and may have no gateway behind it. So each connection 
 its frame, and the number of concurrent connections is limited.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable
 

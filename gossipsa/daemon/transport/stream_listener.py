@@ -1,7 +1,5 @@
 """Accepts the mesh's TCP connections. Peers are untrusted here: the core authenticates each frame."""
 
-from __future__ import annotations
-
 import errno
 import resource
 import socket
@@ -173,7 +171,7 @@ class StreamListener:
         except FrameError as error:
             self._counts.add(Count.STREAMS_BROKEN)
             self._report(Report(event="stream-refused", detail=f"{connection.peer}: {error}"))
-        except (trio.BrokenResourceError, OSError):
+        except trio.BrokenResourceError, OSError:
             self._counts.add(Count.STREAMS_BROKEN)
 
     async def _read(self, connection: _Connection, inputs: trio.MemorySendChannel[Input]) -> None:

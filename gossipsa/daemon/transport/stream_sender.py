@@ -1,7 +1,5 @@
 """Outgoing mesh TCP connections. Each gateway has its own bounded queue, so none delays another."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import socket
@@ -274,7 +272,7 @@ class StreamSender:
                 try:
                     with trio.fail_after(self._limits.send_s):
                         await stream.send_all(data)
-                except (trio.BrokenResourceError, trio.TooSlowError, OSError):
+                except trio.BrokenResourceError, trio.TooSlowError, OSError:
                     self._counts.add(Count.FRAMES_LOST, len(frames))
                     break
                 except trio.Cancelled:

@@ -4,8 +4,6 @@ Behind a tunnel with ICMP filtered, path MTU discovery fails. Small packets pass
 full-size segments stalls forever.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 from typing import Protocol

@@ -1,7 +1,5 @@
 """The mesh's UDP socket."""
 
-from __future__ import annotations
-
 import errno
 import socket
 from collections.abc import Callable

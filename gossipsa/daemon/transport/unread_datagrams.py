@@ -4,8 +4,6 @@ With a FIFO queue, an overloaded gateway would fall ever further behind and answ
 be declared dead, which adds load on all others, and a mesh that is short of CPU would never recover.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """The IKE daemon's address of the other family: found where there is no doubt, and only there."""
 
-from __future__ import annotations
-
 import errno
 import json
 import subprocess

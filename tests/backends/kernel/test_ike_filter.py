@@ -40,7 +40,7 @@ def passes(path, spis, *, exchange=36, flags=0x08, marker=bytes(4)):
             try:
                 sender.sendto(data if port == 500 else marker + data, receiver.getsockname())
                 found.append(bool(receiver.recv(100)))
-            except (PermissionError, TimeoutError):
+            except PermissionError, TimeoutError:
                 found.append(False)
         return found
 

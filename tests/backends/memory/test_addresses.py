@@ -1,7 +1,5 @@
 """Service addresses of the in-memory kernel."""
 
-from __future__ import annotations
-
 import socket
 from ipaddress import ip_address
 

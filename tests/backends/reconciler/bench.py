@@ -1,7 +1,5 @@
 """The reconciler on a recording kernel and IKE daemon, driven as the daemon drives it."""
 
-from __future__ import annotations
-
 import errno
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence

@@ -1,7 +1,5 @@
 """What a gateway reports of clients that it may have to take over."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Reading the kernel's counters, and limiting the keys that this gateway negotiated."""
 
-from __future__ import annotations
-
 import errno
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Clients that bypass the IKE daemon: their traffic, and their later import."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

@@ -1,7 +1,5 @@
 """No sequence number is reused if either daemon is killed or stalls. The bench checks each packet."""
 
-from __future__ import annotations
-
 import errno
 import itertools
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The inbound SA that charon keeps after a rekey does not outlive that charon."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 import pytest

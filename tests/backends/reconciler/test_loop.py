@@ -1,7 +1,5 @@
 """The order and batching of steps."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

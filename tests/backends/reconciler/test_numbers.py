@@ -1,7 +1,5 @@
 """Ranges of sequence numbers, replay windows and rekeys."""
 
-from __future__ import annotations
-
 import errno
 
 import pytest

@@ -1,7 +1,5 @@
 """A CHILD_SA whose SA another program has deleted is rekeyed, or else reported."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 import pytest

@@ -1,7 +1,5 @@
 """No packet is accepted twice because a window was written while packets arrived."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

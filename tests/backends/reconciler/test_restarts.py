@@ -1,7 +1,5 @@
 """Restoring clients in a restarted IKE daemon, and adopting them after a restart of gossipsa."""
 
-from __future__ import annotations
-
 import errno
 import itertools
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Tunnels with overlapping selectors: what is blocked, what clashes, and what is predicted."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address, ip_network
 from itertools import pairwise
 

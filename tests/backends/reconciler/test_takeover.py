@@ -1,7 +1,5 @@
 """Installing, activating, routing and removing clients."""
 
-from __future__ import annotations
-
 import errno
 import ipaddress
 

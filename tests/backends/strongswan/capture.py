@@ -1,7 +1,5 @@
 """The recorded HA datagrams of real gateways; see PROVENANCE.md beside them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path

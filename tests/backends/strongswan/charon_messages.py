@@ -1,7 +1,5 @@
 """HA messages as charon sends them, with the least content."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 from gossipsa.backends.strongswan.ha.ha_attributes import Attribute, MessageType

@@ -4,9 +4,6 @@ ESP is charon's own (plugin kernel-libipsec, on a TUN device), which wants UDP e
 client share the namespace, at different addresses and ports.
 """
 
-from __future__ import annotations
-
-import ctypes
 import os
 import re
 import shutil
@@ -40,7 +37,6 @@ LEASES = ("10.254.0.1", "10.254.0.2", "10.254.0.3")
 """What the first clients of a gateway get as virtual addresses."""
 SEGMENT_COUNT = 16
 
-_CLONE_NEWNET = 0x40000000
 _VICI_TIMEOUT_NS = 20 * 10**9
 _IKE_PROPOSALS = ["aes128-sha256-x25519"]
 _ESP_PROPOSALS = ["aes128gcm16-x25519", "aes128gcm16"]
@@ -59,11 +55,12 @@ needs_charon = pytest.mark.skipif(
 @contextmanager
 def network_namespace() -> Iterator[None]:
     """Put this thread, and the processes it starts, into a fresh network namespace."""
-    libc = ctypes.CDLL(None, use_errno=True)
     before = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
     try:
-        if libc.unshare(_CLONE_NEWNET) != 0:
-            pytest.skip(f"no new network namespace: {os.strerror(ctypes.get_errno())}")
+        try:
+            os.unshare(os.CLONE_NEWNET)
+        except OSError as error:
+            pytest.skip(f"no new network namespace: {error.strerror}")
         try:
             # Idle worker threads are still in the former namespace, and would open sockets there.
             trio._core._thread_cache.THREAD_CACHE._idle_workers.clear()
@@ -80,8 +77,7 @@ def network_namespace() -> Iterator[None]:
         finally:
             # trio starts processes from worker threads, and those made meanwhile stay in the namespace.
             trio._core._thread_cache.THREAD_CACHE._idle_workers.clear()
-            if libc.setns(before, _CLONE_NEWNET) != 0:
-                raise OSError(ctypes.get_errno(), "cannot return to the network namespace")
+            os.setns(before, os.CLONE_NEWNET)
     finally:
         os.close(before)
 

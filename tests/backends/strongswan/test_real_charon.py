@@ -1,7 +1,5 @@
 """The adapter beside a stock charon, with a stock charon as client."""
 
-from __future__ import annotations
-
 import signal
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator

@@ -1,7 +1,5 @@
 """Segments: the hash, the borrowed address, the choice of a segment."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv6Address
 
 import pytest

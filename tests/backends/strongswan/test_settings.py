@@ -1,7 +1,5 @@
 """Settings refuse what cannot work."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Address
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Measures in namespaces of its own, and leaves the figures as JSON; `tests.bench` starts it."""
 
-from __future__ import annotations
-
 import sys
 from functools import partial
 from pathlib import Path

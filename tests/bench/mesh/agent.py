@@ -1,7 +1,5 @@
 """One agent as a process in a host of its own: started, killed, stopped and resumed, and listened to."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import time

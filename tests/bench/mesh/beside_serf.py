@@ -1,7 +1,5 @@
 """Runs the measurements of the `mesh` table in namespaces of their own."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,13 +1,10 @@
 """Everything that is measured of a system, by a plan."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TypeVar
 
 import trio
 
@@ -18,8 +15,7 @@ from tests.bench.mesh.observation import NeverSeenError, Observation
 from tests.bench.mesh.plan import Plan
 from tests.bench.mesh.running_mesh import RunningMesh
 
-MeshMaker = Callable[[Sequence[Host], Path], Mesh]
-T = TypeVar("T")
+type MeshMaker = Callable[[Sequence[Host], Path], Mesh]
 
 
 @asynccontextmanager
@@ -109,7 +105,7 @@ class Campaign:
             await trio.sleep(self._plan.settle_s)
             yield mesh
 
-    async def _repeat(
+    async def _repeat[T](
         self, what: str, times: int, measure: Callable[[], Awaitable[T]], found: list[T]
     ) -> None:
         for turn in range(times):
@@ -117,7 +113,7 @@ class Campaign:
             if figure is not None:
                 found.append(figure)
 
-    async def _attempt(self, what: str, measure: Callable[[], Awaitable[T]]) -> T | None:
+    async def _attempt[T](self, what: str, measure: Callable[[], Awaitable[T]]) -> T | None:
         figure = None
         outcome = "never ended"
         try:

@@ -1,7 +1,5 @@
 """What was measured, in seconds unless the name says otherwise; kept as JSON beside the table."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from statistics import median
 from typing import NamedTuple

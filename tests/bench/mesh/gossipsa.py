@@ -1,7 +1,5 @@
 """gossipsa daemons: how they are started, and what the lines of their events files mean."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ Every packet between two hosts is forwarded by the namespace of this process: on
 once as a whole, is all there is to loss and partitions. Needs root, iproute2 and iptables.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

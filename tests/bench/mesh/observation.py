@@ -1,7 +1,5 @@
 """Who sees whom, by the agents' own words, and since when."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 
 import trio

@@ -1,7 +1,5 @@
 """What a process uses, from /proc: CPU time, and the memory that is its own."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

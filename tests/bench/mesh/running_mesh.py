@@ -1,7 +1,5 @@
 """The measurements: what is done to a mesh, and what its members say then."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Serf agents: how they are started, and what their log lines mean."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """What one agent says of another, whichever system it belongs to."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import Enum

@@ -1,7 +1,5 @@
 """The figures of both systems side by side."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from rich.table import Table

@@ -1,7 +1,5 @@
 """The measurements themselves, of three daemons: everything happens and is seen."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What agents say, read from lines that real agents wrote, and what is counted of it."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What the table shows."""
 
-from __future__ import annotations
-
 from rich.console import Console
 
 from tests.bench.mesh.figures import Death, Idle, Stall, SystemFigures

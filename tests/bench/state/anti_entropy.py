@@ -1,7 +1,5 @@
 """What it costs to find some differing records among many."""
 
-from __future__ import annotations
-
 import os
 from ipaddress import IPv4Address
 

@@ -1,7 +1,5 @@
 """Clients of a gateway."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 from gossipsa.cli.demo.client_states import Draw, invent_client

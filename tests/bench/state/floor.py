@@ -1,7 +1,5 @@
 """The floor: the same bytes through MessagePack and XChaCha20-Poly1305, in one process, and nothing else."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -8,8 +8,6 @@ a line on standard input: `have N`, `change N`, `rekey N`, `recover`, `adopted N
 `live`, `verdicts`. Answers are numbers, one JSON value a line.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import random

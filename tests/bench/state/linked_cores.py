@@ -1,7 +1,5 @@
 """Cores of gateways in one process, on a network that loses nothing: sealed bytes, and a clock of its own."""
 
-from __future__ import annotations
-
 import hashlib
 import time
 from collections.abc import Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """All measurements of the `state` table, one after the other."""
 
-from __future__ import annotations
-
 import sys
 from ipaddress import IPv4Address
 from pathlib import Path

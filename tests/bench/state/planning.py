@@ -1,7 +1,5 @@
 """Takeover planning: from the verdict on a gateway with many clients to the first of them installed."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterator
 from ipaddress import IPv4Address

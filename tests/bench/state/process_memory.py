@@ -1,7 +1,5 @@
 """What this process holds in memory."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

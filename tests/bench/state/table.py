@@ -1,7 +1,5 @@
 """The figures beside their floor."""
 
-from __future__ import annotations
-
 from rich.table import Table
 
 from tests.bench.state.figures import StateFigures

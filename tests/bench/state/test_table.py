@@ -1,7 +1,5 @@
 """What the table shows."""
 
-from __future__ import annotations
-
 import io
 from ipaddress import IPv4Address
 

@@ -1,7 +1,5 @@
 """Three gateways in three processes: copies made, changed, and made again after a replica's loss."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

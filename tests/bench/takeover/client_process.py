@@ -6,8 +6,6 @@ from standard input. Then they send. Further lines are questions, answered by on
 gateway that was killed and times in nanoseconds.
 """
 
-from __future__ import annotations
-
 import gc
 import select
 import socket

@@ -5,8 +5,6 @@ are made that a kernel would get: two SAs, a block, a limit, two sets of numbers
 route. They are copies of templates, and go nowhere: not every kernel has ESP.
 """
 
-from __future__ import annotations
-
 import hmac
 import os
 import socket

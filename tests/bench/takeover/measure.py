@@ -1,7 +1,5 @@
 """One death, or drain, after the other, each in a mesh of its own."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -4,8 +4,6 @@ A step is what a task does between two checkpoints. It is measured in processor 
 lets a process wait is not the daemon's doing.
 """
 
-from __future__ import annotations
-
 import os
 import runpy
 import sys

@@ -1,7 +1,5 @@
 """`gossipsa authority init`, as an operator types it."""
 
-from __future__ import annotations
-
 import json
 import stat
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`gossipsa authority issue` and `renew`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The passphrase of the authority's key."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

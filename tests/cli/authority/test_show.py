@@ -1,7 +1,5 @@
 """`gossipsa authority show`."""
 
-from __future__ import annotations
-
 from gossipsa.cli.common.advice import date
 from tests.cli.authority.conftest import Operator
 

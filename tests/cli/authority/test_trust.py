@@ -1,7 +1,5 @@
 """What `gossipsa trust` says and refuses, by the status of the daemon that gets the list."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`gossipsa authority revoke` and `rotate`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from gossipsa.cli.commands import EXIT_CONFIGURATION, EXIT_FAILED

@@ -1,7 +1,5 @@
 """How commands find the daemon's admin socket."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Every way to fail must trip its own check, and a good run must trip none."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import IPv4Address
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """The demo's client against real parts: an in-memory SAD on the other side, real IKE messages."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 from ipaddress import IPv4Address

@@ -1,7 +1,5 @@
 """The whole demo, small: real daemons as processes, one of them killed."""
 
-from __future__ import annotations
-
 import re
 from io import StringIO
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The daemon must read what the demo writes."""
 
-from __future__ import annotations
-
 import random
 import stat
 import time

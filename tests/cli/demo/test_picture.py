@@ -1,7 +1,5 @@
 """What the picture joins, and that it gets written."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import IPv4Address
 from itertools import pairwise

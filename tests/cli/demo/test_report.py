@@ -1,7 +1,5 @@
 """What is printed at the end, and what the screen shows meanwhile."""
 
-from __future__ import annotations
-
 from io import StringIO
 
 from rich.console import Console, RenderableType

@@ -1,7 +1,5 @@
 """The timeline, from event files as daemons write them and from what clients saw."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The demo's clients over real sockets, with the in-memory kernel for a gateway."""
 
-from __future__ import annotations
-
 import random
 from ipaddress import IPv4Address
 from itertools import count

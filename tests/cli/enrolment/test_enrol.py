@@ -1,7 +1,5 @@
 """Unattended enrolment, as a script types it: enrolment keys, standard input, and repeated commands."""
 
-from __future__ import annotations
-
 import io
 import json
 import time

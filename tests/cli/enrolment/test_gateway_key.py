@@ -1,7 +1,5 @@
 """`gossipsa genkey` and `gossipsa request`."""
 
-from __future__ import annotations
-
 import stat
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`gossipsa init` on a bare host. The tests of `setup.plan` cover existing gateways."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from gossipsa.daemon.config import load_configuration

@@ -1,7 +1,5 @@
 """From a bare host to a member of a mesh: `init`, `authority admit` and `join`, as an operator types them."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """`gossipsa check`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

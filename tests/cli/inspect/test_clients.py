@@ -1,7 +1,5 @@
 """`gossipsa clients`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

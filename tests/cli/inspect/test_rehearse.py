@@ -1,7 +1,5 @@
 """The output of `gossipsa rehearse`. tests/daemon/admin runs the command against a mesh."""
 
-from __future__ import annotations
-
 import json
 
 import msgspec

@@ -1,7 +1,5 @@
 """`gossipsa status`."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

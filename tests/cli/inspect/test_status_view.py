@@ -1,7 +1,5 @@
 """What `gossipsa status` says about unprotected clients, and that their names cannot control the terminal."""
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.cli.inspect.status_view import render_status

@@ -1,7 +1,5 @@
 """What `gossipsa setup` does to one host. There is no systemd, so the daemon is not started."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """`gossipsa run`. tests/daemon has the tests of a running daemon."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

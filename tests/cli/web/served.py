@@ -1,7 +1,5 @@
 """A page that is served from a thread, as `gossipsa page` does it."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The page's total of clients."""
 
-from __future__ import annotations
-
 from gossipsa.cli.web.client_total import ClientTotal
 from gossipsa.cli.web.outlook import look_out
 from gossipsa.status import Unserved

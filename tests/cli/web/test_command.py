@@ -1,7 +1,5 @@
 """The options of `gossipsa page`."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.cli.commands import build_parser

@@ -1,7 +1,5 @@
 """The page in a real Chromium, by keyboard, with clients that have names of their own kind."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

@@ -1,7 +1,5 @@
 """The page's results of planned moves."""
 
-from __future__ import annotations
-
 from gossipsa.cli.web.moves import Moves
 from gossipsa.status import Happening
 

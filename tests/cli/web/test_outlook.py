@@ -1,7 +1,5 @@
 """The page's health summary, map and history."""
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.cli.web.films import make_films

@@ -1,7 +1,5 @@
 """The events that the page hides."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.cli.web.routine import _NOTABLE, is_routine

@@ -1,7 +1,5 @@
 """Who gets to see the page, and what it answers."""
 
-from __future__ import annotations
-
 import json
 import re
 from http.client import HTTPConnection

@@ -1,7 +1,5 @@
 """A mesh as its gateways would tell of it: answers of an admin socket, without any daemon."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

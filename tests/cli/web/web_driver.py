@@ -1,7 +1,5 @@
 """As much of WebDriver as a test needs: a real Chromium, by Debian's chromium-driver."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Attachments and ownership notifications, in the core and in a simulated mesh."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

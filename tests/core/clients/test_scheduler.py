@@ -1,7 +1,5 @@
 """The scheduler keeps the order and priorities of its table, and the core's tables omit nothing."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The replication of flows: its queue, its checks, and whole cores in a simulated mesh."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address, ip_network
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Three cores with armed standbys, hosts that do at once what they are told, and clients that answer."""
 
-from __future__ import annotations
-
 from collections import Counter
 from ipaddress import IPv4Address, ip_network
 from random import Random

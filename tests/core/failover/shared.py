@@ -1,7 +1,5 @@
 """What parts of `takeover` share, for a gateway that is tested by itself."""
 
-from __future__ import annotations
-
 from random import Random
 
 from gossipsa.core.addresses.service_addresses import ServiceAddresses

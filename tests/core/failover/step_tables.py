@@ -1,7 +1,5 @@
 """Generates the tables of docs/internals/failover.md: `python -m tests.core.failover.step_tables`."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The internals pages match the code: states, rule labels and paths."""
 
-from __future__ import annotations
-
 import re
 
 from gossipsa.core.failover.state.states import TRANSITIONS

@@ -1,7 +1,5 @@
 """What an operator may type to mean a client, and what means another one."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv6Address
 from random import Random
 

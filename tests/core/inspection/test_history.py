@@ -1,7 +1,5 @@
 """The daemon's short memory of events, for operators who ask what happened just now."""
 
-from __future__ import annotations
-
 from gossipsa.core.inspection.history import CLIENTS_MAX, EVENTS_MAX, History
 from gossipsa.core.model.effects import Report
 from gossipsa.identifiers import ClientId, GatewayName

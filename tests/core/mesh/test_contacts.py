@@ -1,7 +1,5 @@
 """Where a gateway is reached: where it says, unless that is of a family in which nobody hears it."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 import pytest

@@ -1,7 +1,5 @@
 """First contact: who is called, who is answered, and with how much."""
 
-from __future__ import annotations
-
 import random
 from ipaddress import IPv4Address
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """What a later release says of itself in other words than ours moves nobody, and takes nobody for dead."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -1,7 +1,5 @@
 """Messages and fields of a later release are skipped."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -1,7 +1,5 @@
 """Renewed identities: who takes which, and what passes them on."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

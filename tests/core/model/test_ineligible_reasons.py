@@ -1,7 +1,5 @@
 """Reasons say in a fixed word what they are about, whatever else is in them."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.core.model.ineligible_reasons import REASON_CHARACTERS_MAX, IneligibleReason

@@ -1,7 +1,5 @@
 """The order in which a client obeyed two gateways."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

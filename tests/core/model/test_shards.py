@@ -1,7 +1,5 @@
 """Clients fall evenly into shards, and into others at another owner."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 

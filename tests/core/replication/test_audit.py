@@ -1,7 +1,5 @@
 """Owners find out what replicas hold that they should not, and lack that they should hold."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 

@@ -1,7 +1,5 @@
 """Every replica gets the last sequence numbers of a client, whatever was lost or late."""
 
-from __future__ import annotations
-
 from gossipsa.core.model.replication_messages import CLIENTS_A_MESSAGE_MAX, UpdateCounters
 from gossipsa.core.replication.counter_delivery import TOLD_AT_ONCE
 from gossipsa.ipsec.security_association import SaCounters

@@ -1,7 +1,5 @@
 """Distances are powers of two, and stay what they are while round-trip times jitter."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

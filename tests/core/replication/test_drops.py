@@ -1,7 +1,5 @@
 """What gateways have yet to drop."""
 
-from __future__ import annotations
-
 from gossipsa.core.model.replication_messages import DropRecords, RecordVersion, ReleaseRecords
 from gossipsa.core.replication.drops import Drops
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName

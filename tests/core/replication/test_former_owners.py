@@ -1,7 +1,5 @@
 """A record names those from whom it was taken over, the latest first, and not too many."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

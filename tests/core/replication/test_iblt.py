@@ -1,7 +1,5 @@
 """Reconciling sets by the cells of their difference."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

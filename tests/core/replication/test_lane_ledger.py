@@ -1,7 +1,5 @@
 """Ledgers that share lanes never choose overlapping ranges, even if they know no ceiling."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

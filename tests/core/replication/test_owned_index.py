@@ -1,7 +1,5 @@
 """Owned clients are found by their SPIs and addresses of now, whatever happened to them before."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv6Address
 from random import Random
 

@@ -1,7 +1,5 @@
 """Records as replicas keep them: what is packed comes out as it went in, and what is beside it is true."""
 
-from __future__ import annotations
-
 from random import Random
 
 import msgspec

@@ -1,7 +1,5 @@
 """One peer with several connections: they are found, and their copies lie at the same gateways."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from random import Random
 

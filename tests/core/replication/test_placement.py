@@ -1,7 +1,5 @@
 """Shards go to near gateways in other zones, in parts of their weights, and only those move that must."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection
 

@@ -1,7 +1,5 @@
 """A gateway that started anew waits for the records of its clients, and asks until it has them."""
 
-from __future__ import annotations
-
 from gossipsa.core.model.replication_messages import RequestRecords, ReturnRecords
 from gossipsa.core.model.shards import SHARD_COUNT
 from gossipsa.core.replication.recovery_requester import ASKED_MAX, RecoveryRequester

@@ -1,7 +1,5 @@
 """A copy counts only where it can be used; if another gateway might take the client, a copy goes there."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import msgspec

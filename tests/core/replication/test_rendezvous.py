@@ -1,7 +1,5 @@
 """Draws depend on nothing but names, and decide nothing for others."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

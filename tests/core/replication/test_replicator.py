@@ -1,7 +1,5 @@
 """An owner and its replicas over a lossy line: what is acknowledged is there, and lanes are disjoint."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 

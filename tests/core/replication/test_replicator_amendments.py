@@ -1,7 +1,5 @@
 """Records that get other replicas or message IDs: those who have them are told of nothing else."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -1,7 +1,5 @@
 """A replica knows which clients of a gateway were active last."""
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.core.model.record import ClientRecord

@@ -1,7 +1,5 @@
 """A client that connects anew: the store finds what it was before, and nobody else."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from random import Random
 

@@ -1,7 +1,5 @@
 """What is told of clients that cannot be moved, and when it is news."""
 
-from __future__ import annotations
-
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.replication.unprotected_clients import UnprotectedClients
 from gossipsa.identifiers import ClientId

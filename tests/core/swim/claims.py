@@ -1,7 +1,5 @@
 """Values that tests of several modules need, and strategies for them."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 import msgspec

@@ -1,7 +1,5 @@
 """Any two tables converge, and what that takes is bounded by what they differ in."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """Any sequence of faults, then peace: everybody must find everybody, and the events must add up."""
 
-from __future__ import annotations
-
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule

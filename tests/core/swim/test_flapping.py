@@ -1,7 +1,5 @@
 """Members that keep failing and returning, in whole meshes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from gossipsa.core.swim.outputs import MemberFailed, MemberFlapping, MemberSteady, MemberSuspected

@@ -1,7 +1,5 @@
 """Who hears nobody calls nobody dead, as long as there is somebody left to be heard."""
 
-from __future__ import annotations
-
 from gossipsa.core.swim.outputs import MemberFailed
 from gossipsa.core.swim.settings import LAN, SECOND_NS
 from gossipsa.core.swim.suspicion import LOST_MAX, Hearing

@@ -1,7 +1,5 @@
 """What one member that lies about others can do, in whole meshes: little, and nothing for good."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -1,7 +1,5 @@
 """Whole meshes on a virtual clock: detection, loss, partitions, stalls, restarts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 from statistics import median

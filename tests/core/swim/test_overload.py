@@ -1,7 +1,5 @@
 """A mesh with too little CPU does less, and stays together: late members pass no hasty verdicts."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.core.swim.outputs import MemberFailed, MemberSuspected

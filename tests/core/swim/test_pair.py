@@ -1,7 +1,5 @@
 """A pair detects a failure about as soon as three gateways, and errs no more often. All times are virtual."""
 
-from __future__ import annotations
-
 from statistics import median
 
 import pytest

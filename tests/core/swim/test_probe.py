@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from dataclasses import replace
 
 from gossipsa.core.swim.messages import IndirectAck, Message, Nack, Ping, PingRequest

@@ -1,7 +1,5 @@
 """Half-dead members: found within bounded time, said, and not mistaken for dead ones or for bad luck."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Lifeguard's promise: nodes that are starved of CPU neither seem dead at once, nor make others seem dead."""
 
-from __future__ import annotations
-
 from functools import partial
 from random import Random
 

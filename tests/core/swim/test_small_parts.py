@@ -1,7 +1,5 @@
 """Round-trip times, local health, allowances."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """Suspects are looked at when it is time, and the queue stays as small as their number."""
 
-from __future__ import annotations
-
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 

@@ -1,7 +1,5 @@
 """One member, packet by packet."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 

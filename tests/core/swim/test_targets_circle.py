@@ -1,7 +1,5 @@
 """The circle: one order for all, in which everybody has its predecessors, whoever comes and goes."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """Who is probed, asked and told: near and far, in fixed shares, and nobody left out."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 

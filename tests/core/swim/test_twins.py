@@ -1,7 +1,5 @@
 """Two hosts with one identity, in whole meshes: both are told, and exactly one keeps the name."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.core.swim.outputs import MemberFailed, MemberRestarted, NameClash, NameLost, Send

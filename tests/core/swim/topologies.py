@@ -1,7 +1,5 @@
 """Round-trip times of made-up networks: sites on a grid, a line or a tree, each gateway behind a link."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import dist
 from random import Random
@@ -11,7 +9,7 @@ GAP_MS = 20.0
 JITTER = 0.1
 """Fraction by which a measured round trip may exceed that of its path."""
 
-Distance = Callable[[int, int], float]
+type Distance = Callable[[int, int], float]
 """Round trip of two gateways, by index, in milliseconds and without jitter."""
 
 

@@ -1,7 +1,5 @@
 """What a client's helper gets from the gateway that serves it."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv6Address
 
 import pytest

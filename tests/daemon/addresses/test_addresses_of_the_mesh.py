@@ -1,7 +1,5 @@
 """Gateways in network namespaces: one has no IPv4, one no IPv6, and its address changes under its daemon."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Local and public IKE addresses, as they follow from the configuration on a host behind a 1:1 NAT."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

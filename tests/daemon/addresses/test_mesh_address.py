@@ -1,7 +1,5 @@
 """The address by which others reach a gateway is followed while its daemon runs."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """An address that is added or goes is noticed, in a network namespace of the test's own."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

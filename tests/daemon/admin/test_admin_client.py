@@ -1,7 +1,5 @@
 """Each reason why the admin socket gives no usable answer has its own error and remedy."""
 
-from __future__ import annotations
-
 import os
 import socket
 from pathlib import Path

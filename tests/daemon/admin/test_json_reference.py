@@ -1,7 +1,5 @@
 """Real daemons and commands answer as docs/reference/json.md and metrics.md describe."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

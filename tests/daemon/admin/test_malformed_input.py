@@ -3,8 +3,6 @@
 The daemons run on loopback in a thread of their own. Hypothesis and the commands run in the test's thread.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import copy

@@ -1,7 +1,5 @@
 """What an operator asks at any gateway is answered for the whole mesh, by the commands that he types."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """A stock charon in a network namespace of its own: it sees no network but its loopback interface."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

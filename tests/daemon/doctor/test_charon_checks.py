@@ -1,7 +1,5 @@
 """Checks of a misconfigured charon: a real one, and facts that are slow to produce with one."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Pools and connections are found in every place where strongSwan lets an operator define them."""
 
-from __future__ import annotations
-
 import subprocess
 from ipaddress import ip_network
 from pathlib import Path

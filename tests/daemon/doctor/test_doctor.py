@@ -1,7 +1,5 @@
 """`gossipsa doctor`, as an operator types it."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A real charon on gateways as operators have them: no false problem, and no false all-clear."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Whether firewall rules, read as text, keep clients from the metadata service and the mesh port."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Real iptables and nftables rules that name only the gateway's own pool, in a network namespace."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Reading keepalived.conf."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from gossipsa.daemon.doctor.keepalived import read_addresses

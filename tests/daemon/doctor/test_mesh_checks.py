@@ -1,7 +1,5 @@
 """Gateways that do not agree, and a mesh in which something is missing."""
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.daemon.doctor.comparison import compare

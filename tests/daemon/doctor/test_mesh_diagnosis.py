@@ -1,7 +1,5 @@
 """Only checks that ran on every gateway appear as fine, and what prevents failover is a problem."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 from msgspec.structs import replace

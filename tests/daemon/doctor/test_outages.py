@@ -1,7 +1,5 @@
 """What a gateway remembers of takeovers, and who counts the clients that nobody serves."""
 
-from __future__ import annotations
-
 from gossipsa.core.inspection.outages import COURSES_MAX, TAKEOVERS_MAX, TakeoverHistory
 from gossipsa.core.model.effects import Report
 from gossipsa.identifiers import ClientId, GatewayName

@@ -1,7 +1,5 @@
 """Packets for clients need a route before a policy finds them. In a network namespace of the test's own."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """What `doctor` says about the site-to-site tunnels of a real charon."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 import pytest

@@ -1,7 +1,5 @@
 """What swanctl.conf says of children, and would come to light only when clients are taken over."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

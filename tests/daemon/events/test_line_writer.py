@@ -1,7 +1,5 @@
 """Lines on streams that fail or block. /dev/full refuses every write as a full disk does."""
 
-from __future__ import annotations
-
 import fcntl
 import io
 import os

@@ -1,7 +1,5 @@
 """What running daemons on loopback report about each other's faults."""
 
-from __future__ import annotations
-
 import os
 import time
 from functools import partial

@@ -1,7 +1,5 @@
 """The health summary: its state for each condition, and that every consumer shows the same one."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """What has survived is not looked at again, but now and then if it is not very much."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterator
 

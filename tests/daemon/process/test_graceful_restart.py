@@ -1,7 +1,5 @@
 """`gossipsa restart`: a new process takes the place of the running one, if it can."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

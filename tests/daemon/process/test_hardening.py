@@ -1,7 +1,5 @@
 """A process that keeps keys locks its memory and leaves no core dump, or says why it cannot."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """After a restart in place, systemd learns the main PID at a time when the old daemon is not its parent."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

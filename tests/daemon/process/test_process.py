@@ -1,7 +1,5 @@
 """The daemon as a process, under a supervisor and an operator that speak to it by signals and sockets."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

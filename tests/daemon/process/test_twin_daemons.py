@@ -1,7 +1,5 @@
 """A gateway whose files were copied to another host: two real daemons with one identity, and one mesh."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Ordinary spellings are accepted or explained, and files of the wrong size are refused."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import ip_address
 from pathlib import Path

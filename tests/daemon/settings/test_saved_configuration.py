@@ -1,7 +1,5 @@
 """Configuration files as people save them: read all the same, or refused with line, cause and remedy."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

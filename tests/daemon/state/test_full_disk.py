@@ -1,7 +1,5 @@
 """A real daemon whose disk, or whose log, takes no more: it goes on, counts and says it, and recovers."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import json

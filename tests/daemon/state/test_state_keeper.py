@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from ipaddress import IPv4Address, ip_address, ip_network
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A path that loses long packets and tells nobody, in a network namespace of the test's own."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

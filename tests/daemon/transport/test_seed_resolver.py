@@ -1,7 +1,5 @@
 """Seeds that are DNS names, and seeds that a reload changes."""
 
-from __future__ import annotations
-
 import dataclasses
 import os
 import socket

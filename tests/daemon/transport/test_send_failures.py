@@ -1,7 +1,5 @@
 """A packet that cannot be sent is an error event with its address and errno."""
 
-from __future__ import annotations
-
 import errno
 import logging
 import os

@@ -19,7 +19,7 @@ _INTERVAL_MS = 100
 _WATCHED_S = 1.0
 _TIMEOUT_S = 30.0
 
-Pairs = dict[tuple[str, str], PlainPing]
+type Pairs = dict[tuple[str, str], PlainPing]
 
 
 class _FullTunnel(ClientKind):

@@ -213,7 +213,7 @@ class _Pair:
         try:
             with ViciClient(self._lab.gateways[name].vici_path, timeout_s=0.5) as vici:
                 return sum(sa["state"] == "ESTABLISHED" for _, sa in vici.list_sas())
-        except (OSError, ViciError):
+        except OSError, ViciError:
             return 0
 
     def _is_served(self) -> bool:

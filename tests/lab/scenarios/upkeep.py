@@ -61,7 +61,7 @@ def _bring_home_back(lab: Laboratory, _: str) -> None:
     lab.nodes["a"].start()
 
 
-Begin = Callable[[Laboratory, str], None]
+type Begin = Callable[[Laboratory, str], None]
 _STEPS: tuple[tuple[str, Begin, str], ...] = (
     ("gateway dies", _cut_power, "client-activated"),
     ("gossipsa restarts", _restart_gossipsa, "client-adopted"),

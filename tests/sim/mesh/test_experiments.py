@@ -1,7 +1,5 @@
 """The experiments in small: what a member pays and waits does not grow with the mesh."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

@@ -1,7 +1,5 @@
 """Counters of the events that the XFRM backend lost or could not process."""
 
-from __future__ import annotations
-
 import msgspec
 
 

@@ -5,8 +5,6 @@ classic BPF filter passes only IKE, so that ESP in UDP does not wake the daemon.
 exempts the socket from IPsec, which would otherwise encrypt or block messages to a transport mode client.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

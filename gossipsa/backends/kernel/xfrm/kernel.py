@@ -1,7 +1,5 @@
 """Implements the `Kernel` interface on Linux, by combining the other modules of this package."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The first SA with a cipher makes the kernel search for modules, which can take s
 SAD.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from functools import partial
 from ipaddress import IPv4Address

@@ -13,8 +13,6 @@ current one. In between, rekeys replace the IKE_SA:
   deletes without having announced it, so deletions of unknown IKE_SAs are normal.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator
@@ -40,7 +38,7 @@ from gossipsa.errors import CallerError, GossipsaError, PeerError
 from gossipsa.identifiers import CLIENT_ID_BYTES, ClientId, Endpoint, IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa, IkeSpis, Uncarried
 
-ClientEvent = ClientChanged | ClientDeleted
+type ClientEvent = ClientChanged | ClientDeleted
 
 
 @unique

@@ -4,8 +4,6 @@ HA messages supply keys and message IDs. They report no later change of addresse
 outdated ones and omits the virtual IPs of a rekeyed IKE_SA. These facts therefore come from VICI.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace

@@ -3,8 +3,6 @@
 A slow reader therefore causes no unbounded backlog, and sees at most one batch of outdated events.
 """
 
-from __future__ import annotations
-
 from itertools import count
 
 import trio

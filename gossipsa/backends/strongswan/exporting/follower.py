@@ -4,8 +4,6 @@ HA messages describe the SAs, and VICI events report address changes. charon's d
 because the kernel closes its VICI connection.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from collections import Counter

@@ -1,7 +1,5 @@
 """Lists charon's IKEv1 peers. They are never replicated, so the client table does not have them."""
 
-from __future__ import annotations
-
 import logging
 import math
 

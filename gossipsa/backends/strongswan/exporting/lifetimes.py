@@ -1,7 +1,5 @@
 """Combines the `rekey_time` values that charon has loaded with the other timers in its files. No IO."""
 
-from __future__ import annotations
-
 from gossipsa.backends.strongswan.files.lifetime_settings import ConfiguredLifetimes
 from gossipsa.backends.strongswan.vici.sa_listing import Connections, rekey_times
 from gossipsa.core.model.inputs import RekeyTimesListed

@@ -1,7 +1,5 @@
 """Lists the networks behind clients whose CHILD_SAs gossipsa has missed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import closing
 

@@ -5,13 +5,10 @@ DELETE or a rekey of the IKE_SA (task_manager_v2.c, `initiate`), and reports a d
 So gossipsa lists each IKE_SA whose request stays unanswered, and completes a deletion that it finds.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable
 from contextlib import closing, suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -26,9 +23,7 @@ from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ipsec.security_association import IkeSpis
-
-if TYPE_CHECKING:
-    from gossipsa.backends.strongswan.exporting.follower import CharonFollower
+lazy from gossipsa.backends.strongswan.exporting.follower import CharonFollower
 
 logger = logging.getLogger(__name__)
 

@@ -7,11 +7,8 @@ segment is passive. `unknown_keys` rekeys the CHILD_SAs that need it.
 Source: strongSwan, src/libcharon/plugins/ha/ha_cache.c.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping, Set
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -23,9 +20,7 @@ from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S, CharonSetting
 from gossipsa.backends.strongswan.vici.sa_listing import PASSIVE, ListedIkeSa
 from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.security_association import IkeSpis
-
-if TYPE_CHECKING:
-    from gossipsa.backends.strongswan.exporting.follower import CharonFollower, CharonSession
+lazy from gossipsa.backends.strongswan.exporting.follower import CharonFollower, CharonSession
 
 logger = logging.getLogger(__name__)
 

@@ -5,12 +5,9 @@ cheap, because the daemon dumps the SAs anyway. A difference there brings the ne
 noted in the client's state only if that listing does not remove it.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 import trio
 from msgspec.structs import replace
@@ -24,9 +21,7 @@ from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.vici.sa_listing import ESTABLISHED, ListedIkeSa
 from gossipsa.errors import IkeDaemonError
 from gossipsa.ipsec.security_association import IkeSpis, Uncarried
-
-if TYPE_CHECKING:
-    from gossipsa.backends.strongswan.exporting.follower import CharonFollower, CharonSession
+lazy from gossipsa.backends.strongswan.exporting.follower import CharonFollower, CharonSession
 
 logger = logging.getLogger(__name__)
 

@@ -4,8 +4,6 @@ charon gives up a client that does not answer a rekey. So the rekey waits until 
 answers the core, or charon has an exchange with it anyway. A peer that charon can connect to does not wait.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,17 +1,12 @@
 """The HA socket during a burst of connections: when to read it, and how many new clients wait there."""
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 import trio
 
 from gossipsa.errors import IkeDaemonError
-
-if TYPE_CHECKING:
-    from gossipsa.backends.strongswan.exporting.follower import CharonFollower
+lazy from gossipsa.backends.strongswan.exporting.follower import CharonFollower
 
 _INTERVAL_S = 0.5
 _BURST_MESSAGES, _BURST_S, _GATHERING_S = 100, 1.0, 0.015

@@ -5,8 +5,6 @@ its DELETE request and the deletion in one go (ike_sa.c, `delete_`). A DELETE ex
 and a timeout far longer. A shutdown deletes by force too, so only the running charon's messages count.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 

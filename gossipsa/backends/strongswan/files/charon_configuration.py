@@ -3,8 +3,6 @@
 VICI reports neither the pools of a connection nor its updown script, and no pool of ipsec.conf.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Collection, Iterator, Mapping
@@ -153,7 +151,7 @@ def _is_missing(file: Path) -> bool:
         os.stat(file)
     except PermissionError:
         return False
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return True
     return False
 
@@ -223,5 +221,5 @@ def is_own_address(text: str) -> bool:
             # Connecting a UDP socket sends nothing. A local address is its own source address.
             probe.connect((text, 9))
             return ip_address(probe.getsockname()[0]) == address
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False

@@ -4,8 +4,6 @@ A setting that is not known here leaves the child to charon, so a newer strongSw
 Source: strongSwan, vici_config.c, stroke_config.c and ipsec_types.c.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from gossipsa.backends.kernel.buffers import ChildSettings, SaSettings

@@ -1,7 +1,5 @@
 """Finds and reads files in the format of strongswan.conf(5), whose settings VICI does not report."""
 
-from __future__ import annotations
-
 import glob
 import os
 import re
@@ -136,7 +134,7 @@ def included_files(file: Path, pattern: str, unreadable: dict[Path, str]) -> lis
             pass
     except PermissionError as error:
         unreadable[whole.parent] = error.strerror or str(error)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         pass
     try:
         return [Path(each) for each in sorted(glob.glob(str(whole)))]

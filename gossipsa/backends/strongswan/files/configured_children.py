@@ -3,8 +3,6 @@
 Source: strongSwan, src/libstrongswan/ipsec/ipsec_types.c.
 """
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Iterable, Mapping

@@ -3,8 +3,6 @@
 Source: strongSwan, src/starter/parser (lexer.l, parser.y, conf_parser.c) and src/starter/confread.c.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Source: strongSwan, vici_config.c, stroke_config.c and starter's confread.c.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from contextlib import suppress
@@ -25,7 +23,7 @@ class ConfiguredLifetime(NamedTuple):
     has_volume_limit: bool = False
 
 
-ConfiguredLifetimes = Mapping[tuple[str, str], ConfiguredLifetime]
+type ConfiguredLifetimes = Mapping[tuple[str, str], ConfiguredLifetime]
 """By the names of connection and child, or "" for the IKE_SA. The connection "" stands for any."""
 
 

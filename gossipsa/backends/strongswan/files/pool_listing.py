@@ -4,8 +4,6 @@ Source: strongSwan, src/libcharon/attributes/mem_pool.c, plugins/ha/ha_attribute
 plugins/stroke/stroke_config.c.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from ipaddress import ip_address, ip_interface, summarize_address_range

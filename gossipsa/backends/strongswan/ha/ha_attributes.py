@@ -13,8 +13,6 @@ Distributions backported that fix, so a wire version identifies a format only to
 Releases before 5.4.0 also use version 3, but number the attributes differently, and are not supported.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum, IntEnum, unique

@@ -4,15 +4,13 @@ Source: strongSwan, src/libcharon/plugins/ha/ha_message.c. Numbers are big-endia
 charon treats these network-order values as host integers, so they are byte-swapped on a little-endian CPU.
 """
 
-from __future__ import annotations
-
 import builtins
 import struct
 import sys
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address
-from typing import Final, Literal, TypeVar
+from typing import Final, Literal
 
 from gossipsa.backends.strongswan.ha.ha_attributes import (
     ENCODINGS,
@@ -31,7 +29,7 @@ from gossipsa.ipsec.traffic_selector import (
     TrafficSelectorError,
 )
 
-ByteOrder = Literal["little", "big"]
+type ByteOrder = Literal["little", "big"]
 
 # Linux's values, as charon sends them. `socket.AF_INET6` differs between systems.
 _AF_INET: Final = 2
@@ -76,9 +74,7 @@ class HaTrafficSelector:
     dynamic: bool = False
 
 
-HaValue = int | str | Secret | IkeId | Identity | Endpoint | HaTrafficSelector
-
-_T = TypeVar("_T")
+type HaValue = int | str | Secret | IkeId | Identity | Endpoint | HaTrafficSelector
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,13 +84,13 @@ class HaMessage:
     type: MessageType
     attributes: tuple[tuple[Attribute, HaValue], ...]
 
-    def values(self, attribute: Attribute, kind: builtins.type[_T]) -> tuple[_T, ...]:
+    def values[T](self, attribute: Attribute, kind: builtins.type[T]) -> tuple[T, ...]:
         """Return every value of an attribute, in order."""
         return tuple(
             value for name, value in self.attributes if name is attribute and isinstance(value, kind)
         )
 
-    def value(self, attribute: Attribute, kind: builtins.type[_T]) -> _T | None:
+    def value[T](self, attribute: Attribute, kind: builtins.type[T]) -> T | None:
         """Return the last value of an attribute, as charon's own reader does, or None."""
         for name, value in reversed(self.attributes):
             if name is attribute and isinstance(value, kind):
@@ -163,7 +159,7 @@ def encode(message: HaMessage, wire_format: WireFormat, *, byteorder: ByteOrder 
         out.append(number)
         try:
             out += _encode_value(ENCODINGS[attribute], value, wire_format, byteorder)
-        except (OverflowError, struct.error, UnicodeEncodeError):
+        except OverflowError, struct.error, UnicodeEncodeError:
             raise HaEncodeError(f"the value of HA attribute {attribute.name} is out of range") from None
     return bytes(out)
 

@@ -4,8 +4,6 @@ This is the second line of defence, for hosts without the guard in `gossipsa.bac
 on without its `ha` plugin if another process has its port, so a VICI connection alone proves nothing.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """Sends HA messages no faster than charon reads them, and detects lost datagrams."""
 
-from __future__ import annotations
-
 import logging
 import socket
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ pass the socket in; charon's messages then wait in it while gossipsa is not runn
 `gossipsa.backends.ha_guard` and `ha_peer` keep other users from either address.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 import struct

@@ -4,8 +4,6 @@ When charon deletes an IKE_SA, it releases the virtual IPs that the IKE_SA has a
 its peer. An IKE_UPDATE replaces them without releasing any. Source: strongSwan, src/libcharon/sa/ike_sa.c.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from ipaddress import IPv4Address
 

@@ -3,8 +3,6 @@
 Source: Linux, Documentation/networking/proc_net_tcp.rst and net/ipv4/udp.c (udp4_format_sock).
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from dataclasses import dataclass
@@ -43,7 +41,7 @@ class ReceiveQueue:
         fields = table[at : table.find(b"\n", at)].split() if at >= 0 else []
         try:
             return QueueState(bytes=int(fields[3].partition(b":")[2], 16), drops=int(fields[11]))
-        except (ValueError, IndexError):
+        except ValueError, IndexError:
             return None
 
     def _read(self) -> bytes:

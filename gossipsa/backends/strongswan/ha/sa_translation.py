@@ -4,11 +4,8 @@ Message IDs need no translation. IKE_MID_INITIATOR and IKE_MID_RESPONDER carry t
 send or to expect, and so does `IkeSa`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import IPv4Address
-from typing import TypeVar
 
 import msgspec
 
@@ -34,7 +31,6 @@ _NAME_SHOWN = 64
 _PRIVATE_SHIFT = 32
 # MODE_IPTFS in charon's ipsec_mode_t, since 6.0.2.
 _MODE_IPTFS = 6
-_T = TypeVar("_T")
 
 
 class UnusableMessageError(PeerError):
@@ -215,7 +211,7 @@ def _key_exchanges(message: HaMessage) -> tuple[int, ...]:
     return tuple(methods)
 
 
-def _required(value: _T | None, attribute: Attribute) -> _T:
+def _required[T](value: T | None, attribute: Attribute) -> T:
     if value is None:
         raise UnusableMessageError(f"HA message lacks {attribute.name}")
     return value

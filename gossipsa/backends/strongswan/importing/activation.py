@@ -16,8 +16,6 @@ and charon gives up an active IKE_SA if a response arrives with the message ID o
 A flip can destroy the segment's unfinished logins (`logins`), so a segment without any is preferred.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass

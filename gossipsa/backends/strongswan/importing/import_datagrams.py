@@ -1,7 +1,5 @@
 """Encodes the HA messages that import a client, and checks them against charon's size limit. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 

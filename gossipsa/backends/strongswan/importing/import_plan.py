@@ -3,8 +3,6 @@
 Source: strongSwan, src/libcharon/plugins/ha/ha_dispatcher.c.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from gossipsa.backends.strongswan.ha.ha_attributes import Attribute, MessageType, WireFormat
@@ -13,7 +11,7 @@ from gossipsa.backends.strongswan.ha.sa_translation import split_bits
 from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa, IkeSpis
 
-_Attributes = list[tuple[Attribute, HaValue]]
+type _Attributes = list[tuple[Attribute, HaValue]]
 
 MESSAGE_BYTES_MAX = 2048
 """charon discards longer datagrams, unless charon.plugins.ha.buflen is raised."""

@@ -8,8 +8,6 @@ After a loss, the affected clients are deleted before they are sent again. Other
 entries for one IKE_SA, and the failure of the second would remove the kernel SAs of the first.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Container, Mapping, Sequence

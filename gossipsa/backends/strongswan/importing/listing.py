@@ -1,7 +1,5 @@
 """Queries charon's SAs, connections and statistics over VICI."""
 
-from __future__ import annotations
-
 import math
 from contextlib import closing
 

@@ -3,8 +3,6 @@
 nftables' `jhash` of an address in host byte order is the hash by which charon assigns segments.
 """
 
-from __future__ import annotations
-
 import logging
 import socket
 import sys

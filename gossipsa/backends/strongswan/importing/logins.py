@@ -7,8 +7,6 @@ message has the arguments in the wrong order.
 Source: strongSwan, src/libcharon/plugins/ha/ha_segments.c (enable_disable), and sa/ike_sa_manager.c.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from collections import Counter
@@ -38,7 +36,7 @@ _NO_WAIT_S = 5.0
 _POLL_S = 0.005
 _TRIES = 3
 
-Announced = Callable[[], Awaitable[Mapping[IkeSpis, IpAddress]]]
+type Announced = Callable[[], Awaitable[Mapping[IkeSpis, IpAddress]]]
 """Returns the peers' addresses of the half-open IKE_SAs that charon has announced over HA."""
 
 

@@ -7,8 +7,6 @@ if_id. The IKE_SA uses it only while its CHILD_SAs are added. Those keep the cop
 Source: strongSwan, src/libcharon/plugins/ha/ha_dispatcher.c, process_child_add().
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterable, Mapping
 from contextlib import asynccontextmanager, suppress
 
@@ -30,7 +28,7 @@ CONNECTION_IF_ID = Uncarried(
 _LISTS = ("esp_proposals", "ah_proposals", "local_ts", "remote_ts")
 _NO_PEER = {"version": "2", "local_addrs": ("127.0.0.1",), "remote_addrs": ("127.0.0.1",)}
 
-StandIns = Mapping[tuple[str, str], str]
+type StandIns = Mapping[tuple[str, str], str]
 """The name of each stand-in, by the names of connection and child."""
 
 

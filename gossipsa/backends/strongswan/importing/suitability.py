@@ -3,8 +3,6 @@
 charon itself accepts nearly any import, and only logs what it could not install.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import NoReturn

@@ -10,8 +10,6 @@ Source: strongSwan, src/libcharon/plugins/ha/ha_attribute.c and ha_dispatcher.c,
 (clear_virtual_ips, destroy).
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress

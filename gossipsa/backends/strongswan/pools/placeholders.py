@@ -8,8 +8,6 @@ The connection is loaded only while it is used. It requires a random PPK, becaus
 the operator's preshared keys that has no identity.
 """
 
-from __future__ import annotations
-
 import os
 from collections import deque
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence

@@ -4,8 +4,6 @@ The identity distinguishes a restarted charon from a broken connection. The acti
 charon from one that hangs.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Tells the runs of charon apart, across restarts of gossipsa."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 

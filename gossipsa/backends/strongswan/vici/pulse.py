@@ -3,8 +3,6 @@
 A charon on a loaded machine also responds late. The difference is that its process is busy.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import trio

@@ -3,8 +3,6 @@
 Source: strongSwan, src/libcharon/plugins/vici/vici_query.c (list_ike, list_child, ike_update, list_conns).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network

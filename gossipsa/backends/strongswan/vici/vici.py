@@ -1,7 +1,5 @@
 """A client for charon's VICI socket. Requests have no IDs, so a connection runs one command at a time."""
 
-from __future__ import annotations
-
 import select
 from collections.abc import Callable, Coroutine, Iterable
 from pathlib import Path

@@ -5,18 +5,16 @@ name], message``; a message is a tree of sections, key-value pairs and lists. Va
 sends nothing else.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum, unique
-from typing import Final, Union
+from typing import Final
 
 from gossipsa.errors import CallerError, PeerError
 
-ViciMessage = dict[str, Union[str, list[str], "ViciMessage"]]
-ViciArguments = Mapping[str, Union[str, Sequence[str], "ViciArguments"]]
+type ViciMessage = dict[str, str | list[str] | "ViciMessage"]
+type ViciArguments = Mapping[str, str | Sequence[str] | "ViciArguments"]
 
 PACKET_BYTES_MAX: Final = 512 * 1024
 """charon's limit on the size of a packet, excluding the length field."""

@@ -1,13 +1,11 @@
 """Translates VRRP instances and sync groups into address groups."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from ipaddress import ip_network
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from gossipsa.backends.addresses.groups import ROUTE_TYPES, AddressGroup, GroupRoute, Member
 from gossipsa.cli.setup.keepalived.keywords import Losses
@@ -16,7 +14,6 @@ from gossipsa.daemon.doctor.keepalived_conf import Statement
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import IpAddress
 
-_Parsed = TypeVar("_Parsed")
 _WITHOUT_EFFECT = re.compile(
     r" (?:(?:label|brd|broadcast|scope|proto|protocol|preferred_lft|track_group) \S+"
     r"|no_track|-?nodad|use_vmac|to|inet6?)(?= )"
@@ -118,7 +115,7 @@ def _merged(parts: list[VrrpGroup], *more: Statement) -> VrrpGroup:
 
 
 def _instance(instance: Statement, parents: dict[str, str], losses: Losses) -> VrrpGroup:
-    def parsed(parse: Callable[[list[str]], _Parsed], *keywords: str) -> Iterator[_Parsed]:
+    def parsed[Parsed](parse: Callable[[list[str]], Parsed], *keywords: str) -> Iterator[Parsed]:
         for line in instance.inside(*keywords):
             words = _WITHOUT_EFFECT.sub("", f" {' '.join(line.words)} ").split()
             try:

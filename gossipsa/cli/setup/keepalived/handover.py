@@ -1,7 +1,5 @@
 """Decides when keepalived may stop, and starts it again."""
 
-from __future__ import annotations
-
 import select
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Finds what would be lost without keepalived. A keyword that is not listed here counts as lost."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """Translates keepalived's notify scripts into `[[notify]]` tables."""
 
-from __future__ import annotations
-
 import pwd
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Translates keepalived's configuration into settings of gossipsa, or refuses it. Changes nothing."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Plans charon's settings. They go into a file of gossipsa's own; the operator's files are never edited."""
 
-from __future__ import annotations
-
 import glob
 from collections.abc import Iterable, Iterator
 from pathlib import Path

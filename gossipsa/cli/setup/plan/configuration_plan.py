@@ -1,7 +1,5 @@
 """Plans gossipsa.toml: a new file, or edits of single keys in the operator's file."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

@@ -1,10 +1,8 @@
 """Address groups as gossipsa.toml has them, and their devices on this host."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import closing
-from typing import Any, TypeVar
+from typing import Any
 
 import trio
 
@@ -12,8 +10,6 @@ from gossipsa.backends.addresses.devices import HostDevices
 from gossipsa.backends.addresses.groups import AddressGroup, Member
 from gossipsa.backends.addresses.host import HostAddresses
 from gossipsa.identifiers import IpAddress
-
-_Answer = TypeVar("_Answer")
 
 
 def group_tables(groups: Iterable[AddressGroup]) -> list[dict[str, Any]]:
@@ -49,8 +45,8 @@ def obstacle_of(group: AddressGroup) -> str:
     return obstacle.reason if obstacle else ""
 
 
-def _ask(question: Callable[[HostDevices], Awaitable[_Answer]]) -> _Answer:
-    async def run() -> _Answer:
+def _ask[Answer](question: Callable[[HostDevices], Awaitable[Answer]]) -> Answer:
+    async def run() -> Answer:
         with closing(HostAddresses()) as host:
             return await question(await HostDevices.read(host.requests))
 

@@ -1,7 +1,5 @@
 """Recognises a gateway whose ha plugin already synchronises with another node. No IO."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 from gossipsa.cli.setup.plan.survey import HostSurvey

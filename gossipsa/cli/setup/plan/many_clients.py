@@ -1,7 +1,5 @@
 """The settings of charon that `gossipsa init` adds on a gateway with thousands of road warriors."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from gossipsa.backends.strongswan.files.charon_configuration import CharonConfiguration

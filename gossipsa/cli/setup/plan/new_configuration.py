@@ -1,7 +1,5 @@
 """The first content of the files that `gossipsa init` writes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What the operator asked `gossipsa init` to configure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The changes that `gossipsa init` would make to a host, and what is left for the operator to do."""
 
-from __future__ import annotations
-
 import codecs
 import os
 import re

@@ -1,7 +1,5 @@
 """Shows what `gossipsa init` found and planned, on standard error."""
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Computes the whole plan of `gossipsa init` from a survey and the operator's options. Writes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.backends.ha_guard.protection import inspect_protection

@@ -1,7 +1,5 @@
 """Finds out what keeps charon from loading a plugin at its next start. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.backends.strongswan.files.configuration_file import is_enabled

@@ -1,7 +1,5 @@
 """Plans the move of virtual IP pools to charon's ha plugin, whose leases gossipsa can reserve. No IO."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Decides whether charon must be restarted, and what a restart would interrupt."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 
@@ -58,7 +56,7 @@ async def _has_standing_policies(vici: Path) -> bool:
     policies: list[bytes] = []
     try:
         await commands.stream("list-policies", "list-policy", {"trap": "yes", "drop": "yes"}, policies.append)
-    except (CharonUnavailableError, CharonRefusedError):
+    except CharonUnavailableError, CharonRefusedError:
         return True
     finally:
         commands.close()

@@ -1,7 +1,5 @@
 """Changes single settings of a text in the format of strongswan.conf(5), and keeps everything else."""
 
-from __future__ import annotations
-
 import re
 
 _TOKEN = re.compile(

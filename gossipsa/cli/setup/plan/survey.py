@@ -1,7 +1,5 @@
 """Looks at the host for `gossipsa init` and `gossipsa join`. Changes nothing."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Mapping

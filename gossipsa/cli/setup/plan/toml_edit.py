@@ -1,7 +1,5 @@
 """Changes single keys of a TOML text, and keeps everything else, including comments."""
 
-from __future__ import annotations
-
 import json
 import re
 import tomllib
@@ -11,6 +9,7 @@ from importlib.util import find_spec
 from typing import Any
 
 from gossipsa.errors import ConfigurationError
+lazy from gossipsa.cli.setup.plan.toml_layout import edit, edit_tables
 
 TomlValue = str | int | list[str] | dict[str, list[str]] | list[dict[str, Any]]
 
@@ -33,7 +32,7 @@ def parse_setting(text: str) -> tuple[str, str, TomlValue]:
     try:
         value = tomllib.loads(f"value = {written}")["value"]
         toml_text(value)
-    except (tomllib.TOMLDecodeError, TypeError, RecursionError):
+    except tomllib.TOMLDecodeError, TypeError, RecursionError:
         value = written
     return table, key, value
 
@@ -73,8 +72,6 @@ def _edited(text: str, table: str, key: str, value: TomlValue | None) -> str:
             "cannot edit a gateway's configuration without tomlkit, which the package gossipsa-client "
             "lacks. On a gateway, install the package gossipsa"
         )
-    from gossipsa.cli.setup.plan.toml_layout import edit, edit_tables  # noqa: PLC0415
-
     is_tables = isinstance(value, list) and bool(value) and all(isinstance(each, dict) for each in value)
     if (is_tables or value is None) and (edited := edit_tables(text, table, key, value or [])) is not None:
         return edited

@@ -4,8 +4,6 @@ By itself, tomlkit drops the comments of a replaced value, and adds a key below 
 the next table.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from typing import Any
@@ -14,7 +12,7 @@ import tomlkit
 from tomlkit.exceptions import TOMLKitError
 from tomlkit.items import AbstractTable, AoT, Comment, Item, Key, Table
 
-_Body = list[tuple[Key | None, Item]]
+type _Body = list[tuple[Key | None, Item]]
 """A table's entries in the order of the file. Comments and empty lines have no key."""
 _STRING_OR_COMMENT = re.compile(r""""(?:\\.|[^"\\\n])*"|'[^'\n]*'|(#.*)""")
 

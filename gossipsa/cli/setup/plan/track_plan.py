@@ -1,7 +1,5 @@
 """Proposes `[track]` checks for the links and routers that a host has."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.cli.setup.plan.survey import HostSurvey

@@ -1,7 +1,5 @@
 """Advises how to replace keepalived's virtual addresses with service addresses. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.cli.setup.plan.survey import HostSurvey

@@ -4,8 +4,6 @@ The IKE daemon cannot do that for a client that has moved, has no owner, or expe
 session has ended already, so this only spares the client a dead tunnel.
 """
 
-from __future__ import annotations
-
 import msgspec
 from msgspec.structs import replace
 

@@ -5,8 +5,6 @@ Such a record would otherwise count as that of a lost client, and a standby woul
 and after a rekey of the IKE_SA another client ID too.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.core.model.end_table import ENDS_MAX

@@ -4,8 +4,6 @@ Every copy that is stored, and every takeover or ownership that begins, is check
 before the same run installs anything. So tickets, recovery and custody need no check of their own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from itertools import islice
 

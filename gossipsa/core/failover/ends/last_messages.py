@@ -4,8 +4,6 @@ The IKE daemon reports that deletion like the one that a response to another gat
 which the session lives on.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.errors import CallerError, PeerError
@@ -53,7 +51,7 @@ class LastMessage(msgspec.Struct, gc=False):
         ike_sa = self.ike_sa
         try:
             message = open_message(self.data, ike_keys_of(ike_sa))
-        except (CallerError, PeerError):
+        except CallerError, PeerError:
             return False
         if message.is_initiator == ike_sa.we_initiated or message.exchange != ExchangeType.INFORMATIONAL:
             return False

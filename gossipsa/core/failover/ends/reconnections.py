@@ -5,8 +5,6 @@ because devices may share one. But with the same address and port it is one devi
 answer on the old IKE_SA if it still had that.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.failover.ends.ended_sessions import EndedSessions
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import Due

@@ -6,8 +6,6 @@ not ended then, unless that request was a DELETE. Only gossipsa's requests have 
 that response. If charon had just sent a request under that ID, the deletion may be reported as a forced one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 

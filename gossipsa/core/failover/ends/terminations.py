@@ -15,8 +15,6 @@ A gateway that has long been out of touch cannot tell whether a silent client's 
 when the deletion happened (`DatedEnd`), and the next owner compares that with the client's arrival.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 import msgspec

@@ -5,8 +5,6 @@ All of it stays in memory. Arming reserves no numbers, because most armed client
 client is disarmed before its copy or its lanes change, and armed again afterwards.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Set
 from enum import IntEnum, auto

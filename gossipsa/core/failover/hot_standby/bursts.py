@@ -1,7 +1,5 @@
 """Sends the prepared redirects of armed clients, as fast as their responses are read."""
 
-from __future__ import annotations
-
 from collections import OrderedDict, deque
 from collections.abc import Iterable
 

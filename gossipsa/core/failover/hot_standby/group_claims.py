@@ -1,7 +1,5 @@
 """The claimant's side of one claim for a whole group of armed clients (rule R13)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from gossipsa.core.failover.hot_standby.arming import Cohort

@@ -4,8 +4,6 @@ The answer names only the clients that are not granted. The grant is applied to 
 before this gateway acts on that client.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 

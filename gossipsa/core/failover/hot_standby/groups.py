@@ -11,8 +11,6 @@ in `redirecting`, and any other in `waiting`.
 A group has no error handling of its own: whatever does not succeed at once is left to the state machine.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from enum import Enum, auto

@@ -11,8 +11,6 @@ The rekey after a takeover (rule R8) has four purposes:
 After an exact move (final_states.py), the first does not apply, and `why_rekey` checks the others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from gossipsa.core.failover.keys.sa_ages import SaAges

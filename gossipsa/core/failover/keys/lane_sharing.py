@@ -11,8 +11,6 @@ Uniqueness rests on `LaneBook`, and on `_is_new` here. The rest is policy: see f
 Lanes are sent once. If the message is lost, so are they.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 from itertools import chain, islice

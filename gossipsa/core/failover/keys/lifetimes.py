@@ -10,8 +10,6 @@ A key whose hard lifetime ends before the IKE daemon can act on that is discarde
 An IKE_SA of unknown age gets an extra rekey instead. kept_keys.py does that for CHILD_SAs.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple

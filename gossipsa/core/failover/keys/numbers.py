@@ -12,8 +12,6 @@ above it. The kernel's packet limit keeps an outbound SA within its ceiling. To 
 raises the ceiling in the record, and updates the kernel when the replicas have acknowledged it.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.failover.state.client_context import ClientContext, OthersClaims
 from gossipsa.core.failover.state.client_contexts import Due

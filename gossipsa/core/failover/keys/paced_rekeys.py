@@ -9,8 +9,6 @@ not asked, the requests for one key are limited, and a key that is still in use 
 Such a key lives on shared lanes (lane_sharing.py). If it has no numbers left, its CHILD_SA is deleted.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from gossipsa.core.failover.keys.kept_keys import KeptKeys

@@ -1,7 +1,5 @@
 """Keeps the dates in the records of owned clients, and tells other gateways the clocks that they refer to."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from gossipsa.core.failover.state.client_context import ClientContext

@@ -5,8 +5,6 @@ forge packets. So the client is blocked until its rekey, whether or not it sends
 so that a move or a restart does not forget it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.core.failover.state.client_context import ClientContext

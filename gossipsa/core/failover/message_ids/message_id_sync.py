@@ -14,8 +14,6 @@ answers a liveness check itself, and imports the client again for any other requ
 response to a check that gossipsa has answered before the import.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import Due

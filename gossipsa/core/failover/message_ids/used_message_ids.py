@@ -15,8 +15,6 @@ gossipsa uses an ID only after the IKE daemon has confirmed or reported a higher
 the IKE_SA on a response with the ID of its own request. docs/internals/failover.md has the other reasons.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from gossipsa.core.failover.state.client_context import ClientContext, MessageIds

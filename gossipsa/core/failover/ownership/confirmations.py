@@ -5,8 +5,6 @@ A **crowd** is a large group that has traffic at its service address. Its client
 tests and requests would delay the imports, for which the clients' own requests are waiting.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 
 from gossipsa.core.failover.keys.paced_rekeys import PacedRekeys

@@ -17,8 +17,6 @@ gateway yields only if the other connection is known to be newer or in use. Othe
 client wakes up. If both keep receiving traffic, the peer has two connections, as a site may, and both stay.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 
 import msgspec

@@ -18,8 +18,6 @@ lacks, both are live (`may_be_one`). Otherwise IKE cannot tell the two cases apa
 The rules are checked whenever this gateway gains a client, or a client's networks change (rule J4).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.core.failover.ownership.conflict import FRESH_NS, Conflicts

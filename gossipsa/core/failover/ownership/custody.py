@@ -6,8 +6,6 @@ others are lost. It also gives it to the holder of the client's service address,
 client. The receiver starts an ordinary takeover, so nothing here sends to a client or chooses numbers.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.core.failover.keys.lane_sharing import LaneSharing

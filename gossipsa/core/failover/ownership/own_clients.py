@@ -1,7 +1,5 @@
 """The owner's side: keeps the records of owned clients in step with the IKE daemon and the kernel."""
 
-from __future__ import annotations
-
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.failover.ownership.conflict import Conflicts
 from gossipsa.core.failover.ownership.connections import Connections, has_spoken

@@ -7,8 +7,6 @@ replaces one of the IKE daemon's own timers is never suspended (lifetimes.py). N
 such a timer is due, because a plain gateway would give the client up too.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.failover.keys.lifetimes import Lifetimes
 from gossipsa.core.failover.keys.paced_rekeys import PacedRekeys
 from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds

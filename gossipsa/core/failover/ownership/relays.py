@@ -10,8 +10,6 @@ If the owner answered the update just before it died, the client only sends ESP.
 address recognises the SPI, and sends its request to that source too. Only the response changes the address.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.core.failover.coordinator import Coordinator

@@ -9,8 +9,6 @@ A former owner that was cut off can also miss both a takeover and the end of the
 repeats its last announcement, and the former owner resolves the conflict as if the session still existed.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.core.failover.ownership.conflict import Conflicts

@@ -1,7 +1,5 @@
 """The replica's side: stores other gateways' records, and handles ownership announcements."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from gossipsa.core.failover.ownership.conflict import Conflicts

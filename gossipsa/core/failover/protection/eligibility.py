@@ -9,8 +9,6 @@ the copy is reported to the owner as unchecked. Such a copy does not count as pr
 still tried with it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import islice
 

@@ -4,8 +4,6 @@ One cause, such as a renamed connection, can affect thousands of clients, whose 
 replicas one by one. Changes are therefore collected, and reported as one event per reason.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.identifiers import ClientId

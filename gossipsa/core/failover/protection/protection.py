@@ -4,8 +4,6 @@ They only change what is reported. Copies are still made, and a takeover or a sw
 NAT may let the redirect in after all.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.failover.state.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.takeover.pinholes import NatPinholes
 from gossipsa.core.model.ineligible_reasons import IneligibleReason

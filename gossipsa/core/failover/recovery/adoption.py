@@ -9,8 +9,6 @@ There may be 100,000 clients, so they are settled in batches to keep the daemon 
 client is always settled before any input that names it is handled, so the batching is not observable.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator
 from itertools import islice

@@ -10,8 +10,6 @@ A **departure** begins when this gateway releases a client or completes its swit
 Nothing here sends to a client or chooses sequence numbers: an ordinary takeover brings the client back.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import islice

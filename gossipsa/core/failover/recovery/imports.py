@@ -4,8 +4,6 @@ Such a client may have traffic, but nothing answers its IKE requests. The driver
 client goes to a replica, alone or with its service address. If that is not possible, it is told to reconnect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import islice
 

@@ -1,7 +1,5 @@
 """Returns to a restarted gateway the records of all clients that it may still be serving."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 import msgspec

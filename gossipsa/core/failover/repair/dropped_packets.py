@@ -6,8 +6,6 @@ Several samples must follow each other, while the kernel accepts nothing under t
 A client without any CHILD_SA has no key to check. Its packets can raise the alarm, but start no repair.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 

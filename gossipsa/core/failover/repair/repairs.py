@@ -4,8 +4,6 @@ A rekey comes first where it can help, because it costs no sequence numbers. A r
 that the kernel and the IKE daemon have of the client, and needs no cooperation from it.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from gossipsa.core.failover.keys.kept_keys import KeptKeys

@@ -1,7 +1,5 @@
 """Finds the clients with an IKE exchange that makes no progress, although both sides are awake."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

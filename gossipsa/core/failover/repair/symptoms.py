@@ -1,7 +1,5 @@
 """The kinds of evidence that a client is not served."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 import msgspec

@@ -4,8 +4,6 @@ This is the backstop for causes that no other part knows. Each use therefore poi
 or to another program that has changed the client's state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import chain
 

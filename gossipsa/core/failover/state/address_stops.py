@@ -12,8 +12,6 @@ The IKE_SAs stay silenced until the IKE daemon has let them go, also if the addr
 A roaming client probes all addresses of the host, and would stay with the first that answers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 

@@ -11,8 +11,6 @@ would take over next.
 Behind a 1:1 NAT, a client is served on the local address, but is only sent public addresses.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from gossipsa.core.failover.state.redirect import PathProber

@@ -1,7 +1,5 @@
 """The data of a takeover. What matters in only one state is in that state's phase."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import IntEnum, auto
 

@@ -14,8 +14,6 @@ ends, so no other component has to clean up. A copy with no pending work has no 
 the store.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.core.failover.state.attempt import TakeoverAttempt

@@ -5,8 +5,6 @@ calls the actions that components have bound. At the end of the run, `core/clien
 every context that changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator
 from enum import IntEnum, auto
 

@@ -1,7 +1,5 @@
 """Names a client in an event. The log outlasts the daemon, which alone can look up a client ID."""
 
-from __future__ import annotations
-
 from gossipsa.ikev2.identity_text import identity_text
 from gossipsa.ipsec.security_association import IkeSa
 from gossipsa.plain_text import plain

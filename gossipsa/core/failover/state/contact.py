@@ -4,8 +4,6 @@ A gateway that was cut off reaches clients again before it has learned where the
 bring such a client back to outdated keys, or take it from an owner that never failed.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.isolation import Isolation
 from gossipsa.identifiers import GatewayName

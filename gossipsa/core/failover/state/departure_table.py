@@ -1,7 +1,5 @@
 """The former clients that no other IKE daemon is known to have. recovery/departures.py has the rules."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 

@@ -10,8 +10,6 @@ Headers are not authenticated here. A forged one can change, by seconds, when a 
 whether its client is then contacted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 import msgspec

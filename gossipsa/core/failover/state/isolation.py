@@ -4,8 +4,6 @@ Its clients then fail over and get new keys. When the path returns, they are rea
 rejoined, and a retransmitted reclaim would bring them back to the outdated keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from gossipsa.core.model.uplink import Uplink

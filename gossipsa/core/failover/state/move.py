@@ -1,7 +1,5 @@
 """The owner's data of a switchover, and of a reclaim, in which a failed switchover ends."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 import msgspec

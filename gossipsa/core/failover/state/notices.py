@@ -1,7 +1,5 @@
 """Collects per-client mesh messages during a run of the core, and sends them in batches."""
 
-from __future__ import annotations
-
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.model.failover_messages import (
     AnswerOffers,

@@ -5,8 +5,6 @@ listed here. `core/clients/notification_router.py` has a method of the same name
 follows. A notification is handled before it returns, and has no result.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from gossipsa.core.failover.state.client_context import ClientContext

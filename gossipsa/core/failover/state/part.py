@@ -1,7 +1,5 @@
 """The base class of the failover components, and what they share. `core/clients/parts.py` builds them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 

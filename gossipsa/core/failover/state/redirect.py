@@ -36,8 +36,6 @@ The client's response may be lost. Requests are therefore retransmitted unchange
 one repeats its response.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """Decides whether a client is rekeyed now. Every rekey that the core requests passes through `Rekeying`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import Enum, auto
 from typing import NamedTuple

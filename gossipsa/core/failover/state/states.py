@@ -33,8 +33,6 @@ Only `ClientContexts` changes a state. TRANSITIONS gives the next state for each
 listed for a state is ignored there. The modules named above bind the methods that run in their states.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum
 

@@ -6,8 +6,6 @@ owner then commits the client without any message. If the statement is missing o
 contacted as after a failure.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.failover.keys.kept_keys import KeptKeys
 from gossipsa.core.failover.keys.numbers import ceilings_after_takeover
 from gossipsa.core.failover.state.address_stops import AddressStops, Stop

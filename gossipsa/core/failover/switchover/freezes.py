@@ -10,8 +10,6 @@ A hung IKE daemon answers a queued rekey when it resumes, before it learns that 
 client therefore stays frozen after its switchover, until the IKE daemon has worked off its queue.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from enum import Enum, auto
 

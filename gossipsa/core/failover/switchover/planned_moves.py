@@ -4,8 +4,6 @@ An operator can move a single client to rehearse a takeover. The gateway that ga
 for it back.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from itertools import islice

@@ -12,8 +12,6 @@ client over, and we do nothing. If it gives the client up, or dies before report
 Because there may be many such clients, those whose packets still reach us are skipped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

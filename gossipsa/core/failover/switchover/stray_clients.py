@@ -6,8 +6,6 @@ considers them idle. But the gateway receives copies of their records again, and
 then authenticate a client's next request and notify the owner, which reclaims the client (reclaim.py).
 """
 
-from __future__ import annotations
-
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.failover.ownership.connections import Connections
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies

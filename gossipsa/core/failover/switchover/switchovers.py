@@ -19,8 +19,6 @@ skip the message IDs of the target's redirect: a client that answers without mov
 and charon deletes an IKE_SA if it receives a response with the message ID of its own next request.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.failover.ends.ended_sessions import EndedSessions
 from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
 from gossipsa.core.failover.ownership.conflict import Conflicts

@@ -1,7 +1,5 @@
 """Where a stop moves clients and service addresses. The drain and its prediction both use these rules."""
 
-from __future__ import annotations
-
 from gossipsa.core.model.members import Members, is_current
 from gossipsa.identifiers import GatewayInstance
 from gossipsa.status import AddressStatus

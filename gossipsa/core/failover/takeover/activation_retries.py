@@ -4,8 +4,6 @@ The client has traffic, but its IKE_SA stays passive. It could neither rekey nor
 when its next IKE request times out.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import Due
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies

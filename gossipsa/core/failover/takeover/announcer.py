@@ -4,8 +4,6 @@ This is how a gateway that was wrongly declared dead learns that its clients hav
 discover that both took over one client during a partition.
 """
 
-from __future__ import annotations
-
 from itertools import islice
 
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies

@@ -13,8 +13,6 @@ probably redirecting when the client wakes up. It would use message IDs that the
 that daemon deletes the IKE_SA if it gets the response to such a request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from gossipsa.core.failover.keys.numbers import TakeoverNumbers

@@ -11,8 +11,6 @@ overlaps failure detection and does not delay the takeover.
 Until then they serve a failover, or a restarted gossipsa that adopts its clients.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Iterator
 from enum import Enum

@@ -5,8 +5,6 @@ takeover when the client has answered. `Removals` deletes the SAs of a client th
 owns, and sends their last sequence numbers to the new owner for its replay windows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping
 
 import msgspec

@@ -11,8 +11,6 @@ An owner that is declared dead is no proof: it may be serving the client behind 
 client, which may be asleep.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import islice
 

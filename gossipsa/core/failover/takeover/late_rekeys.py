@@ -26,8 +26,6 @@ If both gateways have answered one rekey, nothing shows which answer the client 
 settles that, because a client that lacks the CHILD_SA gets a new one.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.core.failover.keys.numbers import TakeoverNumbers
@@ -371,7 +369,7 @@ def _deleted_by(data: bytes, context: ClientContext) -> list[ChildSa]:
         if header.is_response or header.message_id < first or is_empty(data):
             return []
         message = open_message(data, ike_keys_of(ike_sa))
-    except (IkeMessageError, CallerError):
+    except IkeMessageError, CallerError:
         return []
     if message.is_initiator == ike_sa.we_initiated:
         return []

@@ -9,8 +9,6 @@ confirms a redirect.
 The owner answers a keepalive with the addresses of the standbys.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 
 from gossipsa.core.failover.state.advertised_addresses import AdvertisedAddresses

@@ -12,8 +12,6 @@ other share a large group, which with two replicas halves the wait of the last c
 user notices the outage, while an idle client may not.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import Counter
 from collections.abc import Callable, Container, Iterable, Iterator
@@ -139,8 +137,8 @@ class TakeoverPriority(FailoverComponent):
         return nearer
 
 
-Sift = Callable[[GatewayName, list[ClientId]], list[ClientId]]
-_GroupKey = tuple[int, int]
+type Sift = Callable[[GatewayName, list[ClientId]], list[ClientId]]
+type _GroupKey = tuple[int, int]
 """The `id()` of a record's replicas and of its address. Records share these two objects, and comparing them
 by value would dominate the run time."""
 

@@ -7,8 +7,6 @@ those owners, which reclaim the clients that have been silent since. An owner wh
 meanwhile needs the notification too, because it adopts its clients from its IKE daemon.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.model.effects import RememberCalledOwners
 from gossipsa.core.model.failover_messages import ReportRedirects
 from gossipsa.core.model.outbox import Outbox

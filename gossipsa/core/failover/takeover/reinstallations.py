@@ -4,8 +4,6 @@ Giving up ownership forfeits the range that this instance is sending in, so each
 sequence numbers. Every caller has to try again later if `why_not_reinstall` refuses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec

@@ -4,8 +4,6 @@ An unanswered takeover runs `_remove`, then `_hold`, then `retry_or_give_up`. Th
 `hold_ns` has passed, or a plain gateway would have given it up. The copy is then dropped.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.failover.keys.lifetimes import Lifetimes
 from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.failover.state.client_context import ClientContext

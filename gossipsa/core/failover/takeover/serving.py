@@ -17,8 +17,6 @@ Nothing here changes any state. serving_facts.py supplies the facts, and takeove
 groups.py act on the answer. Which replica goes first is decided in priority.py and claims.py.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 
 from gossipsa.core.failover.takeover.serving_facts import ClientFacts, Facts, GroupFacts, Step

@@ -3,8 +3,6 @@
 A fact is looked up only if the decision gets that far, because thousands of clients ask in a failover.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, auto
 

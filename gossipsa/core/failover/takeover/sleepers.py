@@ -5,8 +5,6 @@ windows, and make them drop its packets. So the address's holder keeps only thei
 on its first packet. This is the normal state of a phone that sleeps, and no failure.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.part import FailoverComponent
 from gossipsa.core.failover.takeover.serving import why_wait_is_normal

@@ -8,8 +8,6 @@ contacted.
 Other work waits only for a client's first attempt. The retries for sleeping clients may never leave a gap.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.failover.state.attempt import Redirecting
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies

@@ -4,8 +4,6 @@ All that is known of such a client is its last `StandBy` keepalive and where tha
 soon after the last keepalive, so the rate limit on keepalives bounds their number.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Iterator
 
@@ -22,7 +20,7 @@ STANDING_BY_MAX = 65_536
 _MISSED_NS = 21_000_000_000
 """An agent that is awake sends a keepalive every 20 s."""
 
-Where = tuple[Endpoint, IkeSpis]
+type Where = tuple[Endpoint, IkeSpis]
 """Identifies one connection of one client: its endpoint and IKE_SA."""
 
 

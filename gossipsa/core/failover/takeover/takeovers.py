@@ -9,8 +9,6 @@ owner's, and this gateway sends the client no ESP (rule R7). Armed clients get t
 The holder of a `lan` or `command` address also commits the clients that stay silent: serving.py.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.failover.keys.lifetimes import Lifetimes
 from gossipsa.core.failover.keys.numbers import TakeoverNumbers
 from gossipsa.core.failover.state.attempt import TakeoverAttempt

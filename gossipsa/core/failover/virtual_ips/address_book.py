@@ -12,8 +12,6 @@ The whole list is sent whenever it changes or the home returns, so nothing needs
 to a long list are sent at once, and the whole list less often the longer it is.
 """
 
-from __future__ import annotations
-
 from itertools import chain, islice
 
 import msgspec

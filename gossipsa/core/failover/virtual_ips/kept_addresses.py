@@ -4,8 +4,6 @@ An IKE daemon that starts has forgotten its leases. The pools of charon's ha plu
 first list, so that list is sent as soon as all reachable gateways have had time to report their addresses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from gossipsa.core.model.effects import KeepAddresses

@@ -8,8 +8,6 @@ A site that has lost only its provider keeps its routes for as long as that last
 to other users. So a new client also starts above all earlier holders of its service address.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Iterable
 

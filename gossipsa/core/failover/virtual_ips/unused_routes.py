@@ -5,8 +5,6 @@ gossipsa was down. So some time after gossipsa or the IKE daemon starts, all our
 those of the clients that we own.
 """
 
-from __future__ import annotations
-
 from gossipsa.core.model.effects import DeleteUnusedRoutes
 from gossipsa.core.model.outbox import Outbox
 

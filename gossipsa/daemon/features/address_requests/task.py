@@ -1,7 +1,5 @@
 """Sends a standby's request for a service address, and moves the address on its holder."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from ipaddress import ip_address
 

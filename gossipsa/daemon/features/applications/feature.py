@@ -1,15 +1,10 @@
 """Declares the admin requests for applications to the daemon."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from gossipsa.daemon.declarations import Operation
 from gossipsa.daemon.features.feature import Feature
-
-if TYPE_CHECKING:
-    from gossipsa.daemon.config import Configuration
-    from gossipsa.daemon.features.task import OpenTask
+lazy from gossipsa.daemon.config import Configuration
+lazy from gossipsa.daemon.features.applications.task import ApplicationsTask
+lazy from gossipsa.daemon.features.task import OpenTask
 
 _OPERATIONS = {
     "watch": Operation(
@@ -32,6 +27,4 @@ class ApplicationsFeature(Feature):
     operations = _OPERATIONS
 
     def task(self, configuration: Configuration) -> OpenTask | None:
-        from gossipsa.daemon.features.applications.task import ApplicationsTask  # noqa: PLC0415
-
         return ApplicationsTask

@@ -1,7 +1,5 @@
 """The admin requests for applications: watching the clients, and their attachments."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 from itertools import islice

@@ -1,7 +1,5 @@
 """Passes the admin requests of applications to `Applications`."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from gossipsa.daemon.admin.request import Request, RequestError, client_of

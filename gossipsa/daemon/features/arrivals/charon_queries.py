@@ -1,7 +1,5 @@
 """Asks charon for its plugins, updown scripts and SAs, over a VICI connection that no takeover waits for."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import closing
 

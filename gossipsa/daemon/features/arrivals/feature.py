@@ -1,15 +1,10 @@
 """Declares the stand-ins for charon's `updown` and `farp` plugins to the daemon."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from gossipsa.daemon.declarations import EventKind
 from gossipsa.daemon.features.feature import Feature
-
-if TYPE_CHECKING:
-    from gossipsa.daemon.config import Configuration
-    from gossipsa.daemon.features.task import OpenTask
+lazy from gossipsa.daemon.config import Configuration
+lazy from gossipsa.daemon.features.arrivals.task import ArrivalsTask
+lazy from gossipsa.daemon.features.task import OpenTask
 
 _EVENTS = (
     EventKind(
@@ -46,6 +41,4 @@ class ArrivalsFeature(Feature):
     def task(self, configuration: Configuration) -> OpenTask | None:
         if configuration.charon is None:
             return None
-        from gossipsa.daemon.features.arrivals.task import ArrivalsTask  # noqa: PLC0415
-
         return ArrivalsTask

@@ -1,7 +1,5 @@
 """Looks up this host's directly connected networks, and the interface that leads to an address."""
 
-from __future__ import annotations
-
 import socket
 from contextlib import closing
 

@@ -6,8 +6,6 @@ The owner therefore also follows each broadcast ARP request for any of its clien
 replaces a wrong answer in the neighbour's cache.
 """
 
-from __future__ import annotations
-
 import socket
 from collections import deque
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A packet socket for ARP or for neighbour discovery, on all interfaces."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The addresses for which this gateway answers ARP and neighbour discovery. No IO."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from ipaddress import ip_network
@@ -11,7 +9,7 @@ from gossipsa.identifiers import ClientId, IpAddress, IpNetwork
 from gossipsa.ipsec.security_association import ClientState, IpsecMode
 from gossipsa.ipsec.traffic_selector import TrafficSelector
 
-_Askers = tuple[TrafficSelector, ...]
+type _Askers = tuple[TrafficSelector, ...]
 
 
 class ProxiedNetworks:

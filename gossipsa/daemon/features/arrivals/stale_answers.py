@@ -5,8 +5,6 @@ are filtered until the address is served here again, or charon restarts. The ker
 gossipsa restarts.
 """
 
-from __future__ import annotations
-
 import math
 import socket
 from collections.abc import Callable, Iterable

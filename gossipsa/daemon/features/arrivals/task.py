@@ -1,7 +1,5 @@
 """Stands in for the plugins of charon that ignore imported clients: `updown` and `farp`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import trio

@@ -4,8 +4,6 @@ Source: strongSwan, src/libcharon/plugins/updown/updown_listener.c. The script c
 configuration files, and identities reach it only as environment variables.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from ipaddress import ip_address, ip_network
 from itertools import product

@@ -8,8 +8,6 @@
 Scripts run one at a time, as they do in charon, and no takeover waits for them.
 """
 
-from __future__ import annotations
-
 import os
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
@@ -155,7 +153,7 @@ class UpdownScripts:
             self._pause_s = min(2 * self._pause_s, _PAUSE_MAX_S)
             try:
                 await self._list_once()
-            except (IkeDaemonError, KernelError):
+            except IkeDaemonError, KernelError:
                 # charon's absence is reported elsewhere, and the clients stay queued.
                 self._scripts_read_s = -inf
             listing_s = min(trio.current_time() - began_s, _LISTING_PER_CLIENT_MAX_S * len(self._children))

@@ -1,7 +1,5 @@
 """Finds the interfaces of route-based tunnels whose remote selector is all addresses."""
 
-from __future__ import annotations
-
 import trio
 
 from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import TunnelInterface, dump_tunnel_interfaces

@@ -1,7 +1,5 @@
 """Finds stateful firewalls and NAT whose state a failover would lose. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from gossipsa.daemon.doctor.firewall_rules import FirewallHook

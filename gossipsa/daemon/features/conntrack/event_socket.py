@@ -1,7 +1,5 @@
 """The socket for the kernel's events about connection tracking entries."""
 
-from __future__ import annotations
-
 import socket
 
 from gossipsa.backends.netlink.framing import NETLINK_NETFILTER

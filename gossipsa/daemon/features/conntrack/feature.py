@@ -1,9 +1,6 @@
 """Declares the replication of connection tracking entries to the daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -12,11 +9,16 @@ from gossipsa.daemon.features.conntrack.sysctls import read_sysctl
 from gossipsa.daemon.features.feature import Feature, MeshFacts
 from gossipsa.errors import KernelError
 from gossipsa.findings import Check, GatewayDigest, Outcome, not_checked
-
-if TYPE_CHECKING:
-    from gossipsa.daemon.config import Configuration
-    from gossipsa.daemon.doctor.charon_facts import CharonFacts
-    from gossipsa.daemon.features.task import OpenTask
+lazy from gossipsa.daemon.config import Configuration
+lazy from gossipsa.daemon.doctor.charon_facts import CharonFacts
+lazy from gossipsa.daemon.features.conntrack.catch_all_links import read_catch_all_links
+lazy from gossipsa.daemon.features.conntrack.checks import (
+    check_connections,
+    check_tracking_events,
+    compare_nat,
+)
+lazy from gossipsa.daemon.features.conntrack.task import ConntrackTask
+lazy from gossipsa.daemon.features.task import OpenTask
 
 _EVENTS = (
     EventKind(
@@ -68,22 +70,15 @@ class ConntrackFeature(Feature):
     events = _EVENTS
 
     def task(self, configuration: Configuration) -> OpenTask | None:
-        from gossipsa.daemon.features.conntrack.task import ConntrackTask  # noqa: PLC0415
-
         return ConntrackTask
 
     def check_gateway(self, configuration: Configuration, charon: CharonFacts | None) -> Iterable[Outcome]:
-        from gossipsa.daemon.features.conntrack.checks import check_tracking_events  # noqa: PLC0415
-
         return check_tracking_events(read_sysctl("events")) if replicates_connections(configuration) else ()
 
     def add_to_digest(self, digest: GatewayDigest, configuration: Configuration) -> GatewayDigest:
         return replace(digest, replicates_connections=replicates_connections(configuration))
 
     def check_mesh(self, mesh: MeshFacts) -> Iterable[Outcome]:
-        from gossipsa.daemon.features.conntrack.catch_all_links import read_catch_all_links  # noqa: PLC0415
-        from gossipsa.daemon.features.conntrack.checks import check_connections, compare_nat  # noqa: PLC0415
-
         yield from compare_nat(mesh.digests, own=mesh.own)
         hooks, links = list(mesh.firewall), []
         try:

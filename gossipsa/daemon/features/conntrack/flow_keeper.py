@@ -1,12 +1,9 @@
 """Connects the kernel's connection tracking table with the core: reports its entries, and writes others."""
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import closing
 from math import inf
-from typing import TYPE_CHECKING
 
 import trio
 from trio.lowlevel import ParkingLot
@@ -19,9 +16,7 @@ from gossipsa.daemon.features.conntrack.feature import replicates_connections
 from gossipsa.daemon.features.conntrack.sysctls import is_tracking_loaded
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId, IpAddress
-
-if TYPE_CHECKING:
-    from gossipsa.daemon.features.conntrack.table import ConntrackTable
+lazy from gossipsa.daemon.features.conntrack.table import ConntrackTable, EventsLostError
 
 _GATHER_S = 0.25
 """The pause after a batch of events. Each batch costs a message to every replica, and a connection that opens
@@ -107,9 +102,6 @@ class FlowKeeper:
         """Run until cancelled. A failure is reported and retried, and never affects failover."""
         if not self._is_enabled:
             return
-        # Imported late: the XFRM package loads pyroute2, which the in-memory kernel does not need.
-        from gossipsa.daemon.features.conntrack.table import ConntrackTable  # noqa: PLC0415
-
         await self._tell(
             FlowsEnabled(per_client_max=self._settings.per_client_max, nat_addresses=self._nat_addresses)
         )
@@ -172,8 +164,6 @@ class FlowKeeper:
 
     async def _follow(self, table: ConntrackTable) -> None:
         """Report events and listings in one task, so that a listing never overtakes a newer event."""
-        from gossipsa.daemon.features.conntrack.table import EventsLostError  # noqa: PLC0415
-
         self._listing_s = trio.current_time() + _CATCH_UP_S
         while True:
             changes, has_more = None, False

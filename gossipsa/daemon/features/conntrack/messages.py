@@ -4,8 +4,6 @@ pyroute2 has these messages too, but takes many times as long for each, and a ga
 for every connection of every client.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections.abc import Mapping
@@ -152,7 +150,7 @@ def encode_listing() -> bytearray:
 
 # Requests are made from templates for the `%` operator, one for each shape of entry.
 
-_Pieces = list[bytes | int]
+type _Pieces = list[bytes | int]
 """Constant bytes, and the sizes of the fields between them."""
 
 

@@ -1,7 +1,5 @@
 """Works out whose connections a NAT rule translates, and whether they are replicated. No IO."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from enum import Enum, auto
@@ -18,7 +16,7 @@ _TO = re.compile(r"(?:--to-(?:source|destination|ports)|\b(?:[sd]nat(?: ip6?)?|r
 _ADDRESS = re.compile(r"\d+(?:\.\d+){3}|(?<=\[)[0-9a-f:]+(?=\])|[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*")
 _OUT_LINK = re.compile(r'(?<!! )(?:-o|\boif|\boifname) "?([^" ]+)')
 _DNS = re.compile(r"dport 53\b")
-_Bounds = tuple[IpAddress, IpAddress]
+type _Bounds = tuple[IpAddress, IpAddress]
 
 
 class Fate(Enum):

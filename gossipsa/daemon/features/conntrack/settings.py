@@ -1,7 +1,5 @@
 """The settings of `[connections]`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from gossipsa.config_files.setting_checks import check_range

@@ -1,7 +1,5 @@
 """The kernel's settings for connection tracking."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 _SYSCTLS = Path("/proc/sys/net/netfilter")
@@ -11,7 +9,7 @@ def read_sysctl(name: str) -> int | None:
     """Return the value of net.netfilter.nf_conntrack_NAME; None if the kernel has no such setting."""
     try:
         return int((_SYSCTLS / f"nf_conntrack_{name}").read_text())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

@@ -1,7 +1,5 @@
 """Reads, follows and changes the kernel's connection tracking table."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Sequence
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Runs the `FlowKeeper`, and holds arriving traffic back until its entries are in the kernel."""
 
-from __future__ import annotations
-
 import trio
 
 from gossipsa.core.model.effects import (

@@ -3,9 +3,9 @@
 `cryptography` is slow to load, and a gateway with preshared keys does not need it.
 """
 
-from __future__ import annotations
-
 import hashlib
+
+lazy from cryptography import exceptions, x509
 
 from gossipsa.daemon.features.drift.inventory import Settings
 
@@ -14,8 +14,6 @@ _PEM = b"-----BEGIN"
 
 def describe_authority(data: bytes) -> dict[str, Settings]:
     """Name an authority by its subject and key, which a renewal keeps. Raises ValueError."""
-    from cryptography import exceptions, x509  # noqa: PLC0415
-
     try:
         parsed = (x509.load_pem_x509_certificate if _PEM in data else x509.load_der_x509_certificate)(data)
         key = x509.SubjectKeyIdentifier.from_public_key(parsed.public_key()).digest
@@ -28,8 +26,6 @@ def describe_authority(data: bytes) -> dict[str, Settings]:
 
 def describe_crl(data: bytes) -> dict[str, Settings]:
     """Describe whom a list revokes, whenever it was issued. Raises ValueError."""
-    from cryptography import x509  # noqa: PLC0415
-
     try:
         parsed = (x509.load_pem_x509_crl if _PEM in data else x509.load_der_x509_crl)(data)
         issuer = ", ".join(part.rfc4514_string() for part in parsed.issuer.rdns)

@@ -1,7 +1,5 @@
 """Compares inventories, and allows for what properly differs between hosts, sites and roles. No IO."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import ip_address

@@ -1,9 +1,6 @@
 """Declares the comparison of the gateways' configurations to the daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -12,10 +9,9 @@ from gossipsa.daemon.features.feature import Feature, MeshFacts
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
 from gossipsa.findings import Check, Outcome, not_checked
 from gossipsa.status import DriftStatus, GatewayStatus
-
-if TYPE_CHECKING:
-    from gossipsa.daemon.config import Configuration
-    from gossipsa.daemon.features.task import OpenTask
+lazy from gossipsa.daemon.config import Configuration
+lazy from gossipsa.daemon.features.drift.task import DriftTask
+lazy from gossipsa.daemon.features.task import OpenTask
 
 _OPERATIONS = {"compare": Operation("Compares the gateways' strongSwan configurations now.", (), DriftStatus)}
 _REMEDY = "give the gateways the same files and {}. If this is intended, add it to `[drift] ignore`"
@@ -26,8 +22,6 @@ class DriftFeature(Feature):
     operations = _OPERATIONS
 
     def task(self, configuration: Configuration) -> OpenTask | None:
-        from gossipsa.daemon.features.drift.task import DriftTask  # noqa: PLC0415
-
         return DriftTask
 
     def reasons(self, statuses: Sequence[GatewayStatus]) -> Iterable[Reason]:

@@ -1,7 +1,5 @@
 """Reads from strongSwan's files what VICI does not list. It opens no private key, and not ipsec.secrets."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -61,7 +59,7 @@ _HASH_BYTES = 3
 """Enough to notice a changed secret, and too little to identify a strong one."""
 _ATTR = "charon.plugins.attr."
 
-_Sections = dict[str, dict[str, str]]
+type _Sections = dict[str, dict[str, str]]
 
 
 def take_inventory(gateway: Inventory, listing: Listing, *, mesh: str) -> Inventory:

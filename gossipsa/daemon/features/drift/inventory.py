@@ -1,7 +1,5 @@
 """What decides whether a client can connect to a gateway and what it reaches, in a comparable form. No IO."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
@@ -15,7 +13,7 @@ AUTHORITY, CRL = "authority", "CRL"
 _BYTES_MAX = 8 << 20
 
 Settings = dict[str, tuple[str, ...]]
-Items = dict[str, dict[str, Settings]]
+type Items = dict[str, dict[str, Settings]]
 """By kind and name."""
 
 
@@ -62,5 +60,5 @@ def unpack(packed: bytes) -> Inventory:
     """Raises PeerError."""
     try:
         return msgspec.msgpack.decode(zlib.decompressobj().decompress(packed, _BYTES_MAX), type=Inventory)
-    except (zlib.error, msgspec.DecodeError, UnicodeError, RecursionError):
+    except zlib.error, msgspec.DecodeError, UnicodeError, RecursionError:
         raise PeerError("the description of its configuration is invalid or too large") from None

@@ -3,8 +3,6 @@
 Source: strongSwan, src/libcharon/plugins/vici (vici_query.c, vici_cred.c, vici_attribute.c).
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 Source of the notation: strongSwan, src/libstrongswan/selectors/traffic_selector.c.
 """
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Iterable, Iterator, Mapping, Sequence

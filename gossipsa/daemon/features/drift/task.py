@@ -1,7 +1,5 @@
 """Fetches the other gateways' inventories, answers their requests, and keeps the result of the comparison."""
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import math
@@ -233,7 +231,7 @@ class DriftTask(Task):
 def decode_answer(data: bytes) -> _Answer:
     try:
         return msgspec.msgpack.decode(data, type=_Answer)
-    except (msgspec.DecodeError, UnicodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeError, RecursionError:
         return _Answer(problem="its answer is invalid")
 
 

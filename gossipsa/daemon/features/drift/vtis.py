@@ -4,8 +4,6 @@ A gateway cannot tell that from its own files, because a firewall can set a chil
 it refuses the child's tunnels while it lacks the VTI, as it does for an XFRM interface.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from gossipsa.backends.kernel.scope import Scope

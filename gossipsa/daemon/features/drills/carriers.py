@@ -1,7 +1,5 @@
 """Chooses the gateways that carry this gateway's synthetic clients, and the one that plays them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from gossipsa.core.inspection.inspection import Inspection

@@ -4,8 +4,6 @@ A firewall may drop a packet on purpose, and a target may be switched off. So a 
 gateway only if another gateway did better with the same packet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Works out, from where the gateways saw a drill's packets, at which step one was lost and why. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from socket import IPPROTO_UDP

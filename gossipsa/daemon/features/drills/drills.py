@@ -1,7 +1,5 @@
 """Runs an owner's drills: one for each of its pools, child configurations and standbys."""
 
-from __future__ import annotations
-
 import math
 import os
 import random

@@ -1,7 +1,5 @@
 """Sends the requests of drills to other gateways, and answers theirs."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Awaitable, Callable
 

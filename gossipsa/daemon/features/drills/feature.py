@@ -1,9 +1,6 @@
 """Declares the failover drills to the daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING
 
 from gossipsa.daemon.declarations import EventKind, Family, Operation, labelled_gauge
 from gossipsa.daemon.features.drills.health import drill_reasons
@@ -11,11 +8,11 @@ from gossipsa.daemon.features.feature import Feature
 from gossipsa.daemon.health.conditions import Reason
 from gossipsa.findings import Check, Outcome, not_checked
 from gossipsa.status import GatewayStatus, Verification
-
-if TYPE_CHECKING:
-    from gossipsa.daemon.config import Configuration
-    from gossipsa.daemon.doctor.charon_facts import CharonFacts
-    from gossipsa.daemon.features.task import OpenTask
+lazy from gossipsa.daemon.config import Configuration
+lazy from gossipsa.daemon.doctor.charon_facts import CharonFacts
+lazy from gossipsa.daemon.features.drills.pools import drill_pools, internet_gap
+lazy from gossipsa.daemon.features.drills.task import DrillsTask
+lazy from gossipsa.daemon.features.task import OpenTask
 
 _EVENTS = (
     EventKind(
@@ -56,13 +53,9 @@ class DrillsFeature(Feature):
     operations = _OPERATIONS
 
     def task(self, configuration: Configuration) -> OpenTask | None:
-        from gossipsa.daemon.features.drills.task import DrillsTask  # noqa: PLC0415
-
         return DrillsTask
 
     def check_gateway(self, configuration: Configuration, charon: CharonFacts | None) -> Iterable[Outcome]:
-        from gossipsa.daemon.features.drills.pools import drill_pools, internet_gap  # noqa: PLC0415
-
         pools = drill_pools(charon.configuration, configuration.verify.addresses) if charon else []
         if gap := internet_gap(pools, (each.address for each in configuration.verify.targets)):
             yield not_checked(Check.FIREWALL, reason=gap, remedy="add one to `[verify] targets`")

@@ -1,7 +1,5 @@
 """Asks the kernel how it would forward a packet. This tells a routing fault from a firewall rule."""
 
-from __future__ import annotations
-
 import socket
 from contextlib import suppress
 from enum import IntEnum

@@ -1,7 +1,5 @@
 """Judges the latest results of a gateway's failover drills, and whether its clients get replies."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.daemon.features.drills.comparison import IGNORED_AS

@@ -5,8 +5,6 @@ them, and reads from a pipe. However the daemon ends, the kernel closes the pipe
 requests. They contain no keys.
 """
 
-from __future__ import annotations
-
 import errno
 import subprocess
 import sys

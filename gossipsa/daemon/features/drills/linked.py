@@ -7,8 +7,6 @@ source names its next hop in an ICMP redirect (RFC 1812, 5.2.7.2), so the holder
 every router answers, and an IPv6 redirect can name only a link-local next hop (RFC 4861, 8.2).
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The requests and answers of drills. They travel in `AskGateway.body` and `AnswerGateway.answer`."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 from ipaddress import ip_network
 from typing import Annotated

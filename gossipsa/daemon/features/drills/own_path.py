@@ -4,8 +4,6 @@ A synthetic client on the same host would arrive by the loopback interface, for 
 rules. So a neighbour plays the client, with an address from this gateway's pool.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable, Iterator, Sequence
 

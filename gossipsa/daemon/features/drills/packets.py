@@ -5,8 +5,6 @@ the TCP sequence number. The label is the drill's random token plus the probe's 
 SPI of both SAs, so one socket filter finds a drill's packets inside and outside the tunnel.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """A gateway's part in the drills of any owner: it serves the synthetic client, or watches for its replies."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import AsyncExitStack, aclosing, suppress
 from dataclasses import dataclass, field

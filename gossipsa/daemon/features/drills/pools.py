@@ -4,8 +4,6 @@ charon never leases the first and the last address of a pool that is written as 
 src/libcharon/attributes/mem_pool.c and plugins/ha/ha_attribute.c.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Answers ARP and neighbour discovery for a synthetic client whose pool is part of a LAN."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress

@@ -4,8 +4,6 @@ A drill cannot move that address, because real clients depend on it. Its holder 
 and sends them on over the mesh. The standby receives them on its loopback interface, and forwards them.
 """
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 from gossipsa.core.inspection.inspection import Inspection

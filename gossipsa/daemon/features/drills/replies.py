@@ -3,8 +3,6 @@
 The counters prove nothing, because a client may only be talking to a host that is down. They start a drill.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter, deque
 from collections.abc import Callable, Iterable

@@ -1,7 +1,5 @@
 """What other logic may conclude from a drill's result, without reading its text."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """Runs drills on request, on a schedule and after changes, and says what they have found."""
 
-from __future__ import annotations
-
 import dataclasses
 import random
 from collections.abc import Awaitable, Callable, Collection, Sequence

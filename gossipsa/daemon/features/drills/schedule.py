@@ -1,7 +1,5 @@
 """Keeps the latest drills through each gateway, and decides when the next ones are due. No IO."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

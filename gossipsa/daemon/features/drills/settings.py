@@ -1,7 +1,5 @@
 """The settings of `[verify]`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address

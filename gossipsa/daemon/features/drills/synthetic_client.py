@@ -1,7 +1,5 @@
 """The synthetic client: sends test packets to a standby as ESP in UDP, and decrypts the replies."""
 
-from __future__ import annotations
-
 import socket
 from collections import Counter
 from collections.abc import Sequence
@@ -150,7 +148,7 @@ class SyntheticClient:
         try:
             sealed = await self._udp.recv(2 * _OUTER_MTU_MAX)
             _, inner = self._receiving.open(sealed, sequence=peek_esp(sealed).sequence_low)
-        except (OSError, EspPacketError):
+        except OSError, EspPacketError:
             return
         packet = decode_packet(inner, self._token)
         if packet is None:

@@ -1,7 +1,5 @@
 """Captures the packets of one drill on all interfaces, outside the firewall, as tcpdump would."""
 
-from __future__ import annotations
-
 import socket
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Runs the `DrillRunner`, and serves the admin request `verify`."""
 
-from __future__ import annotations
-
 import trio
 from msgspec.structs import replace
 

@@ -5,8 +5,6 @@ enforces. The `Janitor` deletes everything at once. And the route is an ordinary
 next daemon deletes because no client needs it.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress

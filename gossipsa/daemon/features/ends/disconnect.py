@@ -1,7 +1,5 @@
 """Finds a user's sessions on all gateways, orders their end, and asks again until none is left."""
 
-from __future__ import annotations
-
 import logging
 
 import trio

@@ -1,7 +1,5 @@
 """The file `ended` in the state directory: one `SessionEnd` on each line, as hexadecimal MessagePack."""
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable, Sequence

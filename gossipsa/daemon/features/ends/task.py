@@ -1,7 +1,5 @@
 """Carries out the core's effects on ended sessions, and serves the request `disconnect`."""
 
-from __future__ import annotations
-
 import logging
 import math
 

@@ -4,8 +4,6 @@ The inner router sends a whole pool to one next hop. If clients of two groups le
 no replies while the groups are on different gateways.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from gossipsa.backends.addresses.settings import AddressBackendSettings

@@ -1,7 +1,5 @@
 """Finds other hosts on the LAN that answer for an address which this gateway holds (RFC 5227)."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterable, Mapping
 from contextlib import suppress

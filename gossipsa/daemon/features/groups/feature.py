@@ -1,23 +1,25 @@
 """Declares the checks of address groups to the daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
+lazy import trio
 
 from gossipsa.daemon.features.feature import Feature, MeshFacts
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
 from gossipsa.errors import KernelError
 from gossipsa.findings import Check, GatewayDigest, Outcome
 from gossipsa.status import GatewayStatus
-
-if TYPE_CHECKING:
-    from gossipsa.daemon.config import Configuration
-    from gossipsa.daemon.doctor.charon_facts import CharonFacts
-    from gossipsa.daemon.features.task import OpenTask
+lazy from gossipsa.daemon.addresses.next_hops import has_routing_daemon
+lazy from gossipsa.daemon.config import Configuration
+lazy from gossipsa.daemon.doctor.charon_facts import CharonFacts
+lazy from gossipsa.daemon.doctor.comparison import pool_bounds
+lazy from gossipsa.daemon.features.groups import route_lookups
+lazy from gossipsa.daemon.features.groups.checks import check_return_paths
+lazy from gossipsa.daemon.features.groups.inner_routes import compare_routes
+lazy from gossipsa.daemon.features.groups.task import GroupsTask
+lazy from gossipsa.daemon.features.task import OpenTask
 
 
 class GroupsFeature(Feature):
@@ -26,8 +28,6 @@ class GroupsFeature(Feature):
     def task(self, configuration: Configuration) -> OpenTask | None:
         if not _uses_lan(configuration):
             return None
-        from gossipsa.daemon.features.groups.task import GroupsTask  # noqa: PLC0415
-
         return GroupsTask
 
     def reasons(self, statuses: Sequence[GatewayStatus]) -> Iterable[Reason]:
@@ -44,9 +44,6 @@ class GroupsFeature(Feature):
     def check_gateway(self, configuration: Configuration, charon: CharonFacts | None) -> Iterable[Outcome]:
         if charon is None or not _uses_lan(configuration):
             return ()
-        from gossipsa.daemon.addresses.next_hops import has_routing_daemon  # noqa: PLC0415
-        from gossipsa.daemon.features.groups.checks import check_return_paths  # noqa: PLC0415
-
         if has_routing_daemon():
             # Client routes bring the replies to the owner, and drills test that.
             return ()
@@ -58,12 +55,6 @@ class GroupsFeature(Feature):
     def add_to_digest(self, digest: GatewayDigest, configuration: Configuration) -> GatewayDigest:
         if configuration.xfrm is None:
             return digest
-        import trio  # noqa: PLC0415
-
-        from gossipsa.daemon.addresses.next_hops import has_routing_daemon  # noqa: PLC0415
-        from gossipsa.daemon.doctor.comparison import pool_bounds  # noqa: PLC0415
-        from gossipsa.daemon.features.groups import route_lookups  # noqa: PLC0415
-
         with suppress(KernelError):
             digest = replace(digest, host_only=trio.run(route_lookups.read_host_only_networks))
             if _uses_lan(configuration) and not has_routing_daemon():
@@ -74,8 +65,6 @@ class GroupsFeature(Feature):
     def check_mesh(self, mesh: MeshFacts) -> Iterable[Outcome]:
         if not any(each.routes or each.host_only for each in mesh.digests.values()):
             return ()
-        from gossipsa.daemon.features.groups.inner_routes import compare_routes  # noqa: PLC0415
-
         return compare_routes(mesh.digests, own=mesh.own)
 
 

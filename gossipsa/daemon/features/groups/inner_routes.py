@@ -3,8 +3,6 @@
 A drill covers only the way to its targets, and `gossipsa setup` often finds none but the router itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from ipaddress import collapse_addresses, ip_network, summarize_address_range

@@ -1,7 +1,5 @@
 """Asks the kernel where it would forward clients' packets. No host behind a router gets a packet."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 import trio

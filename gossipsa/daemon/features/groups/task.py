@@ -3,8 +3,6 @@
 It also has the gateway examined when its routes change, for the comparison in `inner_routes`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing, suppress
 

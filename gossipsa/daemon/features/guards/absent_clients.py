@@ -4,8 +4,6 @@ A service address attracts the traffic of all its clients at once. Their SAs arr
 never arrive. No IO.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable
 

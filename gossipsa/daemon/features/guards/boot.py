@@ -5,8 +5,6 @@ routes that outlived it. A client that has not confirmed a redirect has no route
 traffic would follow the default route. So would the packets of the gateway's own programs.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from gossipsa.backends.guards.cover import cover

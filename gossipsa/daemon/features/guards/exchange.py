@@ -5,8 +5,6 @@ sends the answer again whenever the networks change. The question is repeated at
 broken connection may lose an update.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
@@ -17,7 +15,7 @@ RETRY_S = 2.0
 REFRESH_S = 60.0
 SUBSCRIPTIONS_MAX = 8_192
 
-Subscription = tuple[GatewayName, GatewayName]
+type Subscription = tuple[GatewayName, GatewayName]
 """The other gateway, and the home gateway whose networks are wanted."""
 
 

@@ -1,15 +1,10 @@
 """Declares the guards against cleartext traffic to the daemon."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from gossipsa.daemon.declarations import EventKind
 from gossipsa.daemon.features.feature import Feature
-
-if TYPE_CHECKING:
-    from gossipsa.daemon.config import Configuration
-    from gossipsa.daemon.features.task import OpenTask
+lazy from gossipsa.daemon.config import Configuration
+lazy from gossipsa.daemon.features.guards.task import GuardsTask
+lazy from gossipsa.daemon.features.task import OpenTask
 
 _EVENTS = (
     EventKind(
@@ -29,6 +24,4 @@ class GuardsFeature(Feature):
     events = _EVENTS
 
     def task(self, configuration: Configuration) -> OpenTask | None:
-        from gossipsa.daemon.features.guards.task import GuardsTask  # noqa: PLC0415
-
         return GuardsTask

@@ -1,7 +1,5 @@
 """Client networks as JSON: in answers to other gateways, and in the state directory."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from ipaddress import ip_network
 from typing import Annotated

@@ -1,7 +1,5 @@
 """Guards a client's traffic before its SAs arrive with a service address, and after they have left."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING

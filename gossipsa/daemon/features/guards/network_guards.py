@@ -6,8 +6,6 @@ gateway learns the client networks of the gateways whose records it holds. From 
 kernel keep traffic within those networks off the default route (`GuardTables`).
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from functools import partial

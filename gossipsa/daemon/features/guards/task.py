@@ -1,7 +1,5 @@
 """Runs both kinds of guards. The reconciler and the address holder call them before traffic moves."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 
@@ -22,6 +20,7 @@ from gossipsa.daemon.features.guards.network_guards import MESSAGES, NetworkGuar
 from gossipsa.daemon.features.task import Daemon, Task
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import IpNetwork
+lazy from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 
 
 class GuardsTask(Task):
@@ -62,8 +61,6 @@ class GuardsTask(Task):
 
     async def _create_device(self) -> None:
         """The daemon starts without the guards' device if charon's files lack the HA link."""
-        from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel  # noqa: PLC0415
-
         await self._is_linked.wait()
         if isinstance(self._kernel, XfrmKernel):
             await self._kernel.create_guard_device()

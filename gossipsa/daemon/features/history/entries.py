@@ -1,7 +1,5 @@
 """Joins the gateways' accounts into the entries of the failover history. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Annotated
 

@@ -1,18 +1,14 @@
 """Declares the failover history to the daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from gossipsa.daemon.declarations import Family, Operation, gauge
 from gossipsa.daemon.features.feature import Feature
 from gossipsa.daemon.features.history.entries import FailoverHistory
 from gossipsa.status import GatewayStatus
-
-if TYPE_CHECKING:
-    from gossipsa.daemon.config import Configuration
-    from gossipsa.daemon.features.task import OpenTask
+lazy from gossipsa.daemon.config import Configuration
+lazy from gossipsa.daemon.features.history.task import HistoryTask
+lazy from gossipsa.daemon.features.task import OpenTask
 
 _OPERATIONS = {"history": Operation("Returns the failover history of the mesh.", answer=FailoverHistory)}
 
@@ -22,8 +18,6 @@ class HistoryFeature(Feature):
     operations = _OPERATIONS
 
     def task(self, configuration: Configuration) -> OpenTask | None:
-        from gossipsa.daemon.features.history.task import HistoryTask  # noqa: PLC0415
-
         return HistoryTask
 
     def metrics(self, status: GatewayStatus) -> Iterable[Family]:

@@ -1,7 +1,5 @@
 """The latest accounts of all gateways, and their form in the file and in messages: one JSON object a line."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -75,7 +73,7 @@ def decode(data: bytes) -> Iterator[Account]:
     for line in data.split(b"\n", ACCOUNTS_MAX)[:ACCOUNTS_MAX]:
         try:
             yield msgspec.json.decode(line, type=Account)
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
             continue
 
 

@@ -1,7 +1,5 @@
 """Turns this gateway's events into accounts for the failover history. No IO."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from copy import copy

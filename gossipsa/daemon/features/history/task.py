@@ -1,7 +1,5 @@
 """Stores the failover history, and exchanges it with the other gateways."""
 
-from __future__ import annotations
-
 import logging
 import math
 import time

@@ -1,7 +1,5 @@
 """The `doctor` check of tunnels that the gateway initiates. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.backends.strongswan.files.charon_configuration import CharonConfiguration

@@ -5,8 +5,6 @@ up. It then leaves it to charon's own actions, so that `swanctl --terminate` kee
 It also restarts the attempts that a takeover has ended, whatever their address.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import closing, suppress

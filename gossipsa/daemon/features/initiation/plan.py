@@ -1,7 +1,5 @@
 """Decides what a tunnel needs on the holder of its address. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence, Set
 from dataclasses import dataclass
 

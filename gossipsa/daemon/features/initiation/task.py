@@ -1,7 +1,5 @@
 """Runs the `Initiator`."""
 
-from __future__ import annotations
-
 import trio
 
 from gossipsa.backends.ike_daemon import IkeDaemonEvent

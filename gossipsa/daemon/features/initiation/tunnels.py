@@ -1,7 +1,5 @@
 """Finds the connections that charon initiates by itself. VICI does not report `start_action`. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A gateway is joining if its daemon has started before charon was given the ha plugin's settings."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from gossipsa.backends.ike_daemon import IkeDaemonEvent

@@ -4,8 +4,6 @@ A gateway has failed if it is not live in the mesh, and its charon answers no li
 stopped gossipsa therefore do not count.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from contextlib import closing

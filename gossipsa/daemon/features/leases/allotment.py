@@ -7,8 +7,6 @@ This layout only decides who asks for which addresses. Gateways need not agree o
 becomes a gateway's only with the consent of all others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cached_property, lru_cache
 

@@ -1,7 +1,5 @@
 """Chooses which of two clients with one virtual IP must reconnect. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from gossipsa.core.failover.virtual_ips.address_book import lessee_of

@@ -1,7 +1,5 @@
 """Finds virtual IPs that two clients have, and disconnects one of them."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections import defaultdict

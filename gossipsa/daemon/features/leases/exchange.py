@@ -1,7 +1,5 @@
 """Asks other gateways for their share of a pool, and answers them."""
 
-from __future__ import annotations
-
 import os
 import zlib
 from collections.abc import Awaitable, Callable, Collection

@@ -1,19 +1,15 @@
 """Declares the pools' metrics and health to the daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING
 
 from gossipsa.daemon.declarations import Family, labelled_gauge
 from gossipsa.daemon.features.feature import Feature
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
 from gossipsa.findings import Check
 from gossipsa.status import GatewayStatus
-
-if TYPE_CHECKING:
-    from gossipsa.daemon.config import Configuration
-    from gossipsa.daemon.features.task import OpenTask
+lazy from gossipsa.daemon.config import Configuration
+lazy from gossipsa.daemon.features.leases.task import open_task
+lazy from gossipsa.daemon.features.task import OpenTask
 
 
 class LeasesFeature(Feature):
@@ -22,8 +18,6 @@ class LeasesFeature(Feature):
     def task(self, configuration: Configuration) -> OpenTask | None:
         if configuration.charon is None:
             return None
-        from gossipsa.daemon.features.leases.task import open_task  # noqa: PLC0415
-
         return open_task
 
     def reasons(self, statuses: Sequence[GatewayStatus]) -> Iterable[Reason]:

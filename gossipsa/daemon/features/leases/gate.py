@@ -4,8 +4,6 @@ The gate is an nftables table that drops handshakes, and expires by itself. stro
 rules before charon starts, because at boot that can be earlier than gossipsa.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

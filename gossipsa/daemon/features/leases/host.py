@@ -1,7 +1,5 @@
 """This gateway's leases in the running charon: the keepers, and what they act on."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from ipaddress import IPv4Address

@@ -1,7 +1,5 @@
 """Carries out the plan for one pool."""
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from collections.abc import Collection, Iterable, Mapping, Sequence

@@ -4,8 +4,6 @@ charon gives an identity its own offline leases first, then unused addresses in 
 offline leases of others. Source: strongSwan, src/libcharon/attributes/mem_pool.c.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import reduce

@@ -6,8 +6,6 @@ fail it. That is also the only such directory that a daemon upgraded in place ca
 Version 0.5.0 stored the ledgers in the state directory. That file counts until a newer one supersedes it.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 from contextlib import suppress

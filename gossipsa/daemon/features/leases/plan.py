@@ -1,7 +1,5 @@
 """Decides which addresses of a pool this gateway's charon may lease. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

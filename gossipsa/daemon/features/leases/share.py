@@ -1,7 +1,5 @@
 """What a gateway tells the others about its part in a pool. No IO."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

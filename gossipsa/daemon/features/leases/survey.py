@@ -1,7 +1,5 @@
 """Follows which pools charon has."""
 
-from __future__ import annotations
-
 import math
 
 import trio

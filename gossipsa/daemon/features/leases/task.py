@@ -1,7 +1,5 @@
 """Watches charon's pools, and with `ike.reserve_leases` runs their keepers and the gate."""
 
-from __future__ import annotations
-
 import logging
 import math
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Checks that the programs of `[[notify]]` would run."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Iterator

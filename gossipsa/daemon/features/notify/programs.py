@@ -1,7 +1,5 @@
 """Decides which programs of `[[notify]]` are due, and runs them one after the other."""
 
-from __future__ import annotations
-
 import grp
 import os
 import pwd

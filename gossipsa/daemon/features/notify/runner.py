@@ -1,7 +1,5 @@
 """The process `gossipsa notify`: follows the daemon across its restarts, and feeds `Programs`."""
 
-from __future__ import annotations
-
 import signal
 import threading
 import time

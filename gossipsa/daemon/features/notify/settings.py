@@ -1,7 +1,5 @@
 """The settings of `[[notify]]`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from ipaddress import ip_address
 

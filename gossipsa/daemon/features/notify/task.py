@@ -1,7 +1,5 @@
 """Serves the admin request `watch-addresses`, and watches the programs. The daemon waits for neither."""
 
-from __future__ import annotations
-
 from collections import deque
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Keeps the RADIUS sessions of one gateway in step with its clients. No IO."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from itertools import islice

@@ -1,7 +1,5 @@
 """Runs RADIUS accounting for moved clients: connects the `Accountant` to charon, the kernel and the mesh."""
 
-from __future__ import annotations
-
 import time
 from collections import deque
 from collections.abc import Awaitable, Callable

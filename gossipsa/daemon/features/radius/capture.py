@@ -4,8 +4,6 @@ Only a packet socket sees what another process sends. Its filter runs in the ker
 wake the daemon.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections.abc import Callable, Collection

@@ -1,7 +1,5 @@
 """Follows charon's unique IDs of IKE_SAs, which its RADIUS packets carry as NAS-Port, and ends IKE_SAs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import NamedTuple

@@ -1,19 +1,15 @@
 """Declares RADIUS accounting to the daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING
 
 from gossipsa.daemon.declarations import EventKind, Family, gauge, labelled_gauge
 from gossipsa.daemon.features.feature import Feature
 from gossipsa.daemon.features.radius.health import radius_reasons
 from gossipsa.daemon.health.conditions import Reason
 from gossipsa.status import GatewayStatus, RadiusStatus
-
-if TYPE_CHECKING:
-    from gossipsa.daemon.config import Configuration
-    from gossipsa.daemon.features.task import OpenTask
+lazy from gossipsa.daemon.config import Configuration
+lazy from gossipsa.daemon.features.radius.task import open_radius
+lazy from gossipsa.daemon.features.task import OpenTask
 
 _EVENTS = (
     EventKind(
@@ -75,8 +71,6 @@ class RadiusFeature(Feature):
     def task(self, configuration: Configuration) -> OpenTask | None:
         if not configuration.radius.enabled or configuration.charon is None or configuration.xfrm is None:
             return None
-        from gossipsa.daemon.features.radius.task import open_radius  # noqa: PLC0415
-
         return open_radius
 
     def reasons(self, statuses: Sequence[GatewayStatus]) -> Iterable[Reason]:

@@ -1,7 +1,5 @@
 """Judges whether RADIUS accounting would survive a failover."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from gossipsa.daemon.health.conditions import Condition, Reason, reason

@@ -1,10 +1,7 @@
 """Learns sessions from charon's RADIUS packets. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import TypeVar
 
 from gossipsa.daemon.features.radius.capture import Datagram
 from gossipsa.daemon.features.radius.packet import (
@@ -24,9 +21,6 @@ REQUESTS_MAX = 1_024
 OBSERVATIONS_MAX = 16_384
 _KEPT_S = 60.0
 """How long an observation waits for charon to report its IKE_SA."""
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 @dataclass(slots=True, kw_only=True)
@@ -111,7 +105,7 @@ class Observer:
         return observation
 
 
-def put_bounded(table: dict[K, V], key: K, value: V, most: int) -> None:
+def put_bounded[K, V](table: dict[K, V], key: K, value: V, most: int) -> None:
     """Add or replace an entry, and evict the oldest one if there are more than `most`."""
     table.pop(key, None)
     table[key] = value

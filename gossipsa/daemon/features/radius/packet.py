@@ -1,7 +1,5 @@
 """Encodes, decodes and authenticates RADIUS packets (RFC 2865, RFC 2866). No IO."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import struct

@@ -1,7 +1,5 @@
 """Delivers accounting requests, and retries them until a server has answered."""
 
-from __future__ import annotations
-
 import socket
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """The session of a client that this gateway serves: its totals, its age and its deadlines. No IO."""
 
-from __future__ import annotations
-
 import math
 from typing import NamedTuple
 

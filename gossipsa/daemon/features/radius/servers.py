@@ -1,7 +1,5 @@
 """Reads the RADIUS servers and secrets from the settings of charon's `eap-radius` plugin."""
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Iterator, Mapping
@@ -119,6 +117,6 @@ def _port(text: str | None, default: int) -> int:
 def _resolve(host: str) -> tuple[IpAddress, ...]:
     try:
         found = socket.getaddrinfo(host, None, type=socket.SOCK_DGRAM)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ()
     return tuple(dict.fromkeys(ip_address(each[4][0]) for each in found))[:4]

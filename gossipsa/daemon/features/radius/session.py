@@ -1,7 +1,5 @@
 """A RADIUS session as it is replicated with its client, and the accounting requests for it. No IO."""
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Callable
 from typing import Annotated
@@ -100,7 +98,10 @@ class Request(Value, frozen=True):
             }
         if self.status is StatusType.STOP:
             numbers[Attribute.ACCT_TERMINATE_CAUSE] = self.cause
-        return (*decode_attributes(session.attributes), *map(integer_attribute, numbers, numbers.values()))
+        return (
+            *decode_attributes(session.attributes),
+            *map(integer_attribute, numbers, numbers.values(), strict=False),
+        )
 
     def delay_s(self, unix_s: float) -> float:
         return max(0.0, unix_s - self.session.started_unix_s - self.session.age_s)
@@ -121,7 +122,7 @@ def session_of(record: ClientRecord) -> Session | None:
     data = record.attachment(ATTACHMENT)
     try:
         return None if data is None else decode_session(data)
-    except (MessageDecodeError, RadiusFormatError):
+    except MessageDecodeError, RadiusFormatError:
         return None
 
 
@@ -156,5 +157,7 @@ def usage_max(first: Usage, second: Usage) -> Usage:
 
 
 def _combine(operation: Callable[[int, int], int], first: Usage, second: Usage) -> Usage:
-    counts = (min(COUNT_MAX, max(0, each)) for each in map(operation, astuple(first), astuple(second)))
+    counts = (
+        min(COUNT_MAX, max(0, each)) for each in map(operation, astuple(first), astuple(second), strict=False)
+    )
     return Usage(**dict(zip(Usage.__struct_fields__, counts, strict=True)))

@@ -4,8 +4,6 @@ Replicas return the sessions after a restart too, but a gateway may have no repl
 do not say how much of each SA's traffic they include.
 """
 
-from __future__ import annotations
-
 import logging
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Runs `RadiusAccounting`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import trio

@@ -4,8 +4,6 @@ A gateway that loses sight of a session asks all others whether they serve it, a
 new owner takes the totals and answers. If no gateway answers in time, the asking gateway sends the Stop.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from msgspec.structs import replace

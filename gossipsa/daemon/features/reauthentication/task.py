@@ -4,8 +4,6 @@ charon restarts `reauth_time` for an imported IKE_SA, and no message sets it. go
 charon's timers would have done: it starts the reauthentication, and deletes the IKE_SA `over_time` later.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 import time

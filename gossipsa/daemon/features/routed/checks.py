@@ -1,14 +1,9 @@
 """The checks of `doctor` and `setup` for a gateway whose service addresses move by routing. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from gossipsa.findings import Check, Finding, warning
-
-if TYPE_CHECKING:
-    from gossipsa.daemon.config import Configuration
+lazy from gossipsa.daemon.config import Configuration
 
 _SEE = "(docs/deployments/two-data-centres.md)"
 

@@ -6,8 +6,6 @@ alike, and both stay while gossipsa is stopped. The device discards what no IPse
 The route gets no better metric while its address is unproven: see `core.addresses.route_ranks`.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -19,7 +17,7 @@ from gossipsa.backends.strongswan.files.charon_configuration import CharonConfig
 from gossipsa.backends.strongswan.files.pool_listing import list_pools
 from gossipsa.identifiers import IpAddress, IpNetwork
 
-Pools = Mapping[IpNetwork, frozenset[IpAddress] | None]
+type Pools = Mapping[IpNetwork, frozenset[IpAddress] | None]
 """Each pool's networks, with the gateway addresses at which clients lease from it; None for any."""
 
 

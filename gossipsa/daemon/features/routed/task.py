@@ -1,7 +1,5 @@
 """Follows charon's pools and the held addresses, and keeps the pools' routes and guards in step."""
 
-from __future__ import annotations
-
 import socket
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Checks that a stop of strongSwan would drain the gateway first."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from gossipsa.backends import services

@@ -1,7 +1,5 @@
 """What a drain has yet to move. The daemon and the `drain` command share these definitions."""
 
-from __future__ import annotations
-
 import msgspec
 
 from gossipsa.status import AddressStatus, GatewayStatus

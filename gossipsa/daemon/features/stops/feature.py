@@ -1,19 +1,16 @@
 """Declares the drain before a stop of strongSwan to the daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from gossipsa.daemon.declarations import EventKind, Operation
 from gossipsa.daemon.features.feature import Feature
 from gossipsa.daemon.features.stops.drain_progress import StopProgress
 from gossipsa.findings import Outcome
-
-if TYPE_CHECKING:
-    from gossipsa.daemon.config import Configuration
-    from gossipsa.daemon.doctor.charon_facts import CharonFacts
-    from gossipsa.daemon.features.task import OpenTask
+lazy from gossipsa.daemon.config import Configuration
+lazy from gossipsa.daemon.doctor.charon_facts import CharonFacts
+lazy from gossipsa.daemon.features.stops.checks import check_stop_hooks
+lazy from gossipsa.daemon.features.stops.task import StopsTask
+lazy from gossipsa.daemon.features.task import OpenTask
 
 _EVENTS = (
     EventKind(
@@ -41,11 +38,7 @@ class StopsFeature(Feature):
     operations = _OPERATIONS
 
     def task(self, configuration: Configuration) -> OpenTask | None:
-        from gossipsa.daemon.features.stops.task import StopsTask  # noqa: PLC0415
-
         return StopsTask
 
     def check_gateway(self, configuration: Configuration, charon: CharonFacts | None) -> Iterable[Outcome]:
-        from gossipsa.daemon.features.stops.checks import check_stop_hooks  # noqa: PLC0415
-
         return check_stop_hooks() if charon is not None and configuration.drain_on_stop_s else ()

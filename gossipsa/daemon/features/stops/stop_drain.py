@@ -5,8 +5,6 @@ waiting is useless. Unlike an operator's drain, it cannot leave anything behind 
 moves pinned addresses, and addresses of which some clients have no usable copy.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Callable
 from ipaddress import ip_address

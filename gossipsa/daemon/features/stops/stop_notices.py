@@ -4,8 +4,6 @@ Gateways that stop at the same time use the notices to take turns, and to wait f
 return. A lost or false notice can make a stop slower or less smooth, but never longer than its time limit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Runs the `StopDrain`, and serves the admin request `drain-for-stop`."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import trio

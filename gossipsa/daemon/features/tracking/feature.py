@@ -1,19 +1,15 @@
 """Declares health tracking to the daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING
 
 from gossipsa.daemon.declarations import EventKind, Family, labelled_gauge
 from gossipsa.daemon.features.feature import Feature
 from gossipsa.daemon.features.tracking.health import track_reasons
 from gossipsa.daemon.health.conditions import Reason
 from gossipsa.status import GatewayStatus
-
-if TYPE_CHECKING:
-    from gossipsa.daemon.config import Configuration
-    from gossipsa.daemon.features.task import OpenTask
+lazy from gossipsa.daemon.config import Configuration
+lazy from gossipsa.daemon.features.task import OpenTask
+lazy from gossipsa.daemon.features.tracking.task import TrackingTask
 
 _EVENTS = (
     EventKind(
@@ -45,8 +41,6 @@ class TrackingFeature(Feature):
     events = _EVENTS
 
     def task(self, configuration: Configuration) -> OpenTask | None:
-        from gossipsa.daemon.features.tracking.task import TrackingTask  # noqa: PLC0415
-
         return TrackingTask
 
     def reasons(self, statuses: Sequence[GatewayStatus]) -> Iterable[Reason]:

@@ -1,7 +1,5 @@
 """Turns failed checks into reasons of the health summary."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from gossipsa.core.drain import DrainReason

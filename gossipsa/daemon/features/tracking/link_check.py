@@ -1,7 +1,5 @@
 """Checks one link again and again: it must have a carrier, and one of its routers must answer."""
 
-from __future__ import annotations
-
 from contextlib import closing, suppress
 
 import trio

@@ -1,7 +1,5 @@
 """Watches the links that carry this gateway's IKE addresses and address groups, and those in `[track]`."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 from itertools import count

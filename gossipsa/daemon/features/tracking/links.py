@@ -1,7 +1,5 @@
 """Checks links and routes whenever netlink reports a change."""
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Awaitable, Callable, Sequence

@@ -1,7 +1,5 @@
 """Finds the links that a gateway needs in order to serve clients, and the routers on them."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterable
 from ipaddress import ip_interface

@@ -1,9 +1,6 @@
 """Runs the checks of `[track]`, and those of the links that are always tracked."""
 
-from __future__ import annotations
-
 from contextlib import closing
-from typing import TYPE_CHECKING
 
 import trio
 from msgspec.structs import replace
@@ -15,9 +12,7 @@ from gossipsa.core.model.inputs import FaultsFound
 from gossipsa.daemon.features.task import Daemon, Task
 from gossipsa.daemon.features.tracking.track_watch import TrackWatch
 from gossipsa.status import GatewayStatus
-
-if TYPE_CHECKING:
-    from gossipsa.daemon.features.tracking.link_watch import LinkWatch
+lazy from gossipsa.daemon.features.tracking.link_watch import LinkWatch
 
 
 class TrackingTask(Task):
@@ -50,7 +45,4 @@ class TrackingTask(Task):
 
 
 def _open_links(daemon: Daemon) -> LinkWatch:
-    # Imported late: it loads pyroute2, which the in-memory kernel does not need.
-    from gossipsa.daemon.features.tracking.link_watch import LinkWatch  # noqa: PLC0415
-
     return daemon.resources.enter_context(closing(LinkWatch(daemon.configuration)))

@@ -1,7 +1,5 @@
 """Runs the checks of `[track]`, and passes their results to the core."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """The table of clients: a recorded gateway folded step by step, and the sequences charon can produce."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from ipaddress import IPv4Address

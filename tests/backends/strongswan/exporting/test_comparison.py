@@ -1,7 +1,5 @@
 """What a listing and the kernel's SAs change in a client's state."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 import pytest

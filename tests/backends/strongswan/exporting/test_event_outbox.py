@@ -1,7 +1,5 @@
 """Events are coalesced a client, and keep their order otherwise."""
 
-from __future__ import annotations
-
 import trio
 import trio.testing
 

@@ -1,7 +1,5 @@
 """What a real charon does when a rekey changes the PRF, and when a client refuses a rekey."""
 
-from __future__ import annotations
-
 import re
 
 import msgspec

@@ -1,7 +1,5 @@
 """Marks and interface IDs in charon's files, and the import of a client whose connection has the if_id."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

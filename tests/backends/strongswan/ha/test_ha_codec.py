@@ -1,7 +1,5 @@
 """HA datagrams: real ones byte for byte, every wire format by round trip, garbage by fuzzing."""
 
-from __future__ import annotations
-
 import contextlib
 from ipaddress import IPv4Address, IPv6Address
 

@@ -1,7 +1,5 @@
 """Socket, queue and sender towards charon, between real UDP sockets on loopback."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv6Address

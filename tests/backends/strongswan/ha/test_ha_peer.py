@@ -1,7 +1,5 @@
 """The adapter uses the HA link only when the socket at its other end is charon's."""
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Iterator

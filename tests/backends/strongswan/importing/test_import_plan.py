@@ -1,7 +1,5 @@
 """What is sent to import a client, and in which order."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 import msgspec

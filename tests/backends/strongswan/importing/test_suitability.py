@@ -1,7 +1,5 @@
 """Why a charon could not take a client, found out while the client lives."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable
 from ipaddress import IPv4Address, ip_address

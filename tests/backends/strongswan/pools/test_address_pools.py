@@ -1,7 +1,5 @@
 """Pools of charon's HA plugin, in a stock charon: what it leases, and what it was told to keep."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from contextlib import suppress

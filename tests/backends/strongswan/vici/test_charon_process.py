@@ -1,7 +1,5 @@
 """Whether a process is at work, seen from outside."""
 
-from __future__ import annotations
-
 import signal
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """VICI's description of SAs."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv6Address
 
 import pytest

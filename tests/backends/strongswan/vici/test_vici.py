@@ -1,7 +1,5 @@
 """A VICI connection against a scripted other end, over a real socket pair."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess
@@ -61,7 +59,7 @@ async def ends() -> AsyncIterator[tuple[ViciConnection, OtherEnd]]:
     await other.stream.aclose()
 
 
-Ends = tuple[ViciConnection, OtherEnd]
+type Ends = tuple[ViciConnection, OtherEnd]
 
 
 async def test_a_command_is_answered(ends: Ends) -> None:

@@ -1,7 +1,5 @@
 """VICI packets: the documented example, round trips, garbage."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """`init` and `doctor` say that FRR 10 cannot announce service addresses."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """An edited gossipsa.toml stays in the format in which the operator saved it."""
 
-from __future__ import annotations
-
 import pytest
 
 

@@ -1,7 +1,5 @@
 """`gossipsa init` on gateways that already exist."""
 
-from __future__ import annotations
-
 import os
 import re
 import stat

@@ -1,7 +1,5 @@
 """`gossipsa join` beside a real charon. The test stands in for systemd."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.cli.enrolment import join

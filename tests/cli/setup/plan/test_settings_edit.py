@@ -1,7 +1,5 @@
 """Editing one of charon's settings keeps the rest of the file."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.cli.setup.plan.settings_edit import set_setting

@@ -1,7 +1,5 @@
 """Editing single settings keeps the rest of an operator's file."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -1,7 +1,5 @@
 """What stops a group takeover, and which clients are not armed."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from random import Random
 

@@ -1,7 +1,5 @@
 """Armed clients follow their copies, and get traffic in groups (rules R10, R12 and R13)."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

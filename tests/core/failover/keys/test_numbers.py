@@ -1,7 +1,5 @@
 """Numbers of takers that try a sleeping client in turns: what was only claimed is not used up."""
 
-from __future__ import annotations
-
 from random import Random
 
 import msgspec

@@ -1,7 +1,5 @@
 """An outbound SA that comes near its packet limit, or has stopped there."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

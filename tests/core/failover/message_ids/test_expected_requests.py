@@ -1,7 +1,5 @@
 """A client whose IKE daemon waits for an earlier request than it sends."""
 
-from __future__ import annotations
-
 from random import Random
 
 import msgspec

@@ -1,7 +1,5 @@
 """The repair brings a client and the IKE daemon to the same message ID, and leaves other clients alone."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from random import Random
 

@@ -1,7 +1,5 @@
 """Two owners of one client: who hears it stays, who does not yields."""
 
-from __future__ import annotations
-
 from random import Random
 
 import msgspec

@@ -1,7 +1,5 @@
 """A client whose gateway is dead is not where its record says: it roamed, or a NAT gives it another port."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 import pytest

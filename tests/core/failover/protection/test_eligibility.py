@@ -1,7 +1,5 @@
 """Each copy here is looked at once, and again when something changes; its owner is told what came of it."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv6Address
 from random import Random
 

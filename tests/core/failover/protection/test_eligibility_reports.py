@@ -1,7 +1,5 @@
 """A connection that is renamed for many clients is one event, and so is its return."""
 
-from __future__ import annotations
-
 from gossipsa.core.failover.protection.eligibility_reports import EligibilityReports
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from tests.client_states import make_client_state

@@ -1,7 +1,5 @@
 """A client counts as protected only if a takeover can work, as far as its gateway can tell."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from random import Random
 

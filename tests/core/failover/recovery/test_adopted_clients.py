@@ -1,7 +1,5 @@
 """A client that was found with the IKE daemon, and that another gateway has under another id."""
 
-from __future__ import annotations
-
 from random import Random
 
 import msgspec

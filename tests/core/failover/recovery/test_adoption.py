@@ -1,7 +1,5 @@
 """A gateway with very many clients starts anew: it takes them up some at a time, and nobody can tell."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import chain
 

@@ -1,7 +1,5 @@
 """A gateway that restarts while no replica is up loses its records, but not the homes of its clients."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 import msgspec

@@ -1,7 +1,5 @@
 """A gateway with thousands of clients starts anew: its records come back part by part, and all of them."""
 
-from __future__ import annotations
-
 from gossipsa.core.mesh.mesh_message import Gossip, MeshMessage
 from gossipsa.core.model.replication_messages import RequestRecords, ReturnRecords
 from gossipsa.core.model.shards import SHARD_COUNT

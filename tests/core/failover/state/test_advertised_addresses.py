@@ -1,7 +1,5 @@
 """Where called clients are told to look for their gateway later."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
 import msgspec

@@ -1,7 +1,5 @@
 """A gateway behind a 1:1 NAT serves on its local address, and others only learn its public one."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 import msgspec

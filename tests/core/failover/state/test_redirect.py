@@ -1,7 +1,5 @@
 """The exchange that moves a client, against a client that behaves as a stock one does."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv6Address
 from random import Random

@@ -1,7 +1,5 @@
 """The table of a client: the paths that must not exist."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.core.failover.state.states import (

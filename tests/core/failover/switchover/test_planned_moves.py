@@ -1,7 +1,5 @@
 """A gateway with very many clients is emptied: some are looked at at a time, and all have their turn."""
 
-from __future__ import annotations
-
 from gossipsa.core.failover.switchover.planned_moves import LOOKED_AT_AT_ONCE, PlannedMoves
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from tests.core.failover.ownership.test_conflict import AllLive

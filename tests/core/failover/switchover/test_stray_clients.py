@@ -1,7 +1,5 @@
 """A client that speaks to a gateway which keeps a copy of its record: its owner is told."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from random import Random
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """The owner's side of a planned move: it serves until the target is answered, and asks when nobody knows."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from random import Random
 

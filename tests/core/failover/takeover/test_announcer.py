@@ -1,7 +1,5 @@
 """Who is told when that a client has another owner: what they have of it they drop then."""
 
-from __future__ import annotations
-
 from random import Random
 
 from gossipsa.core.failover.takeover.announcer import Announcer

@@ -1,7 +1,5 @@
 """A gateway that fell silent: its IKE daemon is asked, wherever that is known from."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from random import Random
 

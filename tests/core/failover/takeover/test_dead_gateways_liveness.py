@@ -1,7 +1,5 @@
 """Signs of life of an IKE daemon veto a takeover; silence does not cost time."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 from gossipsa.core.failover.takeover.dead_gateways import IkeLiveness, IkeVerdict

@@ -1,7 +1,5 @@
 """A client answers a taker so late that it was sent the next request as well by then, and took both."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from gossipsa.core.model.effects import ActivateClient, Effect, InstallClient, SendIke

@@ -1,7 +1,5 @@
 """A gateway with many clients dies: its takers go on step by step."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import islice
 

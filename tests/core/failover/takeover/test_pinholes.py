@@ -1,7 +1,5 @@
 """Gateways and a client whose NAT lets nobody in but those at whom its helper knocks."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from random import Random
 

@@ -1,7 +1,5 @@
 """Whose turn it is to go on with the clients of a dead gateway."""
 
-from __future__ import annotations
-
 from random import Random
 from unittest.mock import patch
 

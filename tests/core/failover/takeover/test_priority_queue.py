@@ -1,7 +1,5 @@
 """Who was active last is installed first, whoever comes and goes meanwhile."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule

@@ -1,7 +1,5 @@
 """What a gateway that dies while it is cut off leaves behind, so that its next boot can tell."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.core.failover.takeover.redirected_owners import RedirectedOwners

@@ -1,7 +1,5 @@
 """The home of clients that moved knows their addresses, and sees when its pool leases one again."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from random import Random
 

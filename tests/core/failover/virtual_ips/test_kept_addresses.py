@@ -1,7 +1,5 @@
 """When the IKE daemon's pools are told which addresses to keep."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 import pytest

@@ -1,7 +1,5 @@
 """A gateway that boots reserves the virtual IPs of clients that have not confirmed their takeover yet."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossipsa.core.failover.virtual_ips.kept_addresses import KeptAddresses

@@ -1,7 +1,5 @@
 """The Python client against real daemons on loopback."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

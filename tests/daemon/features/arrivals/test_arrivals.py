@@ -1,7 +1,5 @@
 """The logic of the neighbour proxy and of updown calls. tests/system/test_arrivals.py runs them for real."""
 
-from __future__ import annotations
-
 import struct
 from ipaddress import IPv4Address, ip_address
 from random import Random

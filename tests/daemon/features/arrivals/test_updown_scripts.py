@@ -1,7 +1,5 @@
 """When gossipsa runs an updown script. tests/system/test_arrivals.py compares the variables with charon's."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Gateways exchange client networks, and guard them from the first move on."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Sessions as they pass between the accountants of several gateways."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 from pathlib import Path
 from random import Random

@@ -1,7 +1,5 @@
 """RADIUS packets, charon's settings, and what is learned from both."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from dataclasses import replace

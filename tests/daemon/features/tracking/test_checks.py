@@ -1,7 +1,5 @@
 """The checks of `[track]`, with real links, routes and sockets in a network namespace of the test's own."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """Reading `[track]`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

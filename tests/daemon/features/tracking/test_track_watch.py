@@ -1,7 +1,5 @@
 """An operator's command as a check. `test_three_gateways` has a whole daemon that reloads its checks."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

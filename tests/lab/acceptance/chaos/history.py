@@ -89,14 +89,14 @@ class HistoryError(ValueError):
 class Step:
     verb: str
     arguments: tuple[str, ...] = ()
-    meets: "Step | None" = None
+    meets: Step | None = None
     """The action that begins with this fault."""
 
     @property
     def text(self) -> str:
         return " ".join((self.verb, *self.arguments, *(("while", self.meets.text) if self.meets else ())))
 
-    def only_for(self, clients: Collection[str]) -> "Step | None":
+    def only_for(self, clients: Collection[str]) -> Step | None:
         if self.verb not in ACTIONS:
             return Step(self.verb, self.arguments, self.meets and self.meets.only_for(clients))
         names = tuple(each for each in self.arguments if each in clients)
@@ -167,7 +167,7 @@ class History:
                 self.steps.append(self._take(verb, arguments))
         self.text += f"{line}\n"
 
-    def excerpt(self, steps: int, clients: Collection[str] = ()) -> "History":
+    def excerpt(self, steps: int, clients: Collection[str] = ()) -> History:
         """Return its first steps, for some clients or else for all."""
         kept = {name: traits for name, traits in self.clients.items() if name in clients or not clients}
         lines = [f"layout {self.layout}", f"previous {' '.join(self.previous)}" if self.previous else ""]

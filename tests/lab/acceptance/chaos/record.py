@@ -107,7 +107,7 @@ class Played:
     """Of a fault that kills gossipsa on the target of a move: when systemd had started it again."""
     spared: list[str] = dataclasses.field(default_factory=list)
     """Of a fault: the clients of the gateways that it does not strike."""
-    meets: "Played | None" = None
+    meets: Played | None = None
     """Of a fault: the action that began with it."""
     responses_s: dict[str, list[float]] = dataclasses.field(default_factory=dict)
     """Of that action: when the capture shows an IKE response to each of its clients."""

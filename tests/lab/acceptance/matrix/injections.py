@@ -18,7 +18,7 @@ from tests.lab.acceptance.testbed import delay_clients
 from tests.lab.gossipsa_configuration import MESH_PORT
 from tests.lab.namespaces import socket_in
 
-Injection = Callable[[Mesh, Gateway], Iterator[None]]
+type Injection = Callable[[Mesh, Gateway], Iterator[None]]
 
 OUTER, INNER = 0, 1
 """Indexes of a gateway's ports."""

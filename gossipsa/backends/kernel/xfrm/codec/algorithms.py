@@ -1,7 +1,5 @@
 """The kernel's names for the transforms that IKEv2 negotiates (net/xfrm/xfrm_algo.c)."""
 
-from __future__ import annotations
-
 import errno
 from typing import Any
 

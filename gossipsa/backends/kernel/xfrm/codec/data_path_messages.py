@@ -4,8 +4,6 @@ The record determines addresses, keys and selectors. The rest depends on charon'
 does not reveal, and is given as a `ChildShape`. Source: strongSwan, kernel_netlink_ipsec.c and child_sa.c.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Hashable, Iterator
 from enum import Enum
@@ -240,7 +238,7 @@ def _form(selector: TrafficSelector) -> tuple[int, ...] | None:
     return prefix.width, prefix.length, selector.protocol, has_port
 
 
-_End = tuple[bytes, int, bytes, bytes]
+type _End = tuple[bytes, int, bytes, bytes]
 """One side of a selector: address, prefix length, port and port mask."""
 
 

@@ -4,8 +4,6 @@ Attributes have the names of the kernel's header. Dumps are decoded by `sa_recor
 faster and does not read keys.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from typing import Any

@@ -5,8 +5,6 @@ does so when a client roams. The SA keeps its counters and limits. The kernel re
 new SA, and notifies only `Group.MIGRATE`.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Detects whether the kernel has esp4_offload and esp6_offload. See `segmentation`."""
 
-from __future__ import annotations
-
 import functools
 import os
 import time

@@ -3,8 +3,6 @@
 All other attributes are copied without being interpreted, as charon does when a client's address changes.
 """
 
-from __future__ import annotations
-
 import struct
 from hmac import compare_digest
 from typing import NamedTuple

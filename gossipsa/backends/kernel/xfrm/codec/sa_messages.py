@@ -1,7 +1,5 @@
 """Encodes the XFRM messages that add and change SAs."""
 
-from __future__ import annotations
-
 import os
 from typing import Any
 

@@ -4,8 +4,6 @@
 `decode_sa_record` reads everything that is needed to change an SA with UPDSA or NEWAE.
 """
 
-from __future__ import annotations
-
 import struct
 from functools import lru_cache
 from typing import NamedTuple

@@ -10,8 +10,6 @@ become a packet limit, and the other half a byte limit. These limits run out bef
 `limit_renewal` renews them periodically. Without renewal the SA ends early, but never late.
 """
 
-from __future__ import annotations
-
 import errno
 
 from gossipsa.backends.kernel.backend import SetPacketLimit

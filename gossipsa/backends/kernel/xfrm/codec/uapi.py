@@ -5,8 +5,6 @@ pyroute2's messages pack it. Addresses are 16 bytes, with IPv4 in the first four
 network order. Everything else is in host order.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 from enum import IntEnum

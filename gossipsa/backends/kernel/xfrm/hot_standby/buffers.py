@@ -9,8 +9,6 @@ A batch of clients is sent in five writes, and a client that fails in one is lef
 5. Inbound SAs. The reply to the first packet finds its policy and its route.
 """
 
-from __future__ import annotations
-
 import errno
 import time
 from collections.abc import Callable, Iterable, Sequence
@@ -207,7 +205,7 @@ class XfrmBuffers:
 def _try_to_encode(blueprint: Blueprint) -> ClientBuffer | None:
     try:
         return encode_client(blueprint)
-    except (CallerError, KernelError):
+    except CallerError, KernelError:
         return None
 
 

@@ -3,8 +3,6 @@
 Source: strongSwan, kernel_netlink_ipsec.c: add_sa() and get_priority().
 """
 
-from __future__ import annotations
-
 import errno
 import struct
 from dataclasses import dataclass, field

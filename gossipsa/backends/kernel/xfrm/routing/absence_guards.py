@@ -4,8 +4,6 @@ Both yield to every IPsec policy. Inner networks are merged into a bounded numbe
 kernel's work does not grow with the number of clients.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Collection, Iterable, Mapping, Set
 

@@ -5,8 +5,6 @@ the route must lead into the interface of the client's SAs. On a policy-based ga
 guard policy drops what the IKE daemon's policies do not match. `route_paths` has the other cases.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Collection, Sequence
 from typing import NamedTuple

@@ -5,8 +5,6 @@ programs may still send to them here. At the client's home gateway the guard las
 here again. Elsewhere it expires, because the default route may be that gateway's normal path to the client.
 """
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Collection, Iterable, Sequence

@@ -9,8 +9,6 @@ covers is encrypted and sent as before. Unlike an XFRM block policy, this follow
 kernel: without delay, on any interface, and while gossipsa is stopped.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 import zlib
@@ -43,7 +41,7 @@ _MTU = 65_535
 _ABSENT = (errno.ENOENT, errno.ESRCH)
 _DEFAULT_METRIC = {4: 0, 6: 1024}
 
-_RouteKey = tuple[int, Network, int]
+type _RouteKey = tuple[int, Network, int]
 
 
 def table_for(name: str, tables: range) -> int:

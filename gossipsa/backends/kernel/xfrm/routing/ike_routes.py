@@ -7,8 +7,6 @@ the client's outer address unencrypted, and hides the route to the client's new 
 Source: strongSwan, src/libcharon/plugins/kernel_netlink/kernel_netlink_ipsec.c, install_route().
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Sequence
 

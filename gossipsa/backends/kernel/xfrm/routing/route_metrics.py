@@ -4,8 +4,6 @@ A dead gateway's routes stay in the network until its neighbours' hold timers ex
 exports the metric as the BGP MED makes routers prefer the newest owner's route at once.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 SERVICE_ADDRESS_METRICS = range(1_000_000, 10_000_001)

@@ -1,7 +1,5 @@
 """Decides where a client route leads, from the SAs that carry its traffic. No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from enum import Enum, auto
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 A routing daemon on the gateway finds them by that number and announces them.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Container, Mapping, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Reads the final counters of deleted SAs. The kernel reports a deletion once the SA can no longer send."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from gossipsa.backends.kernel.backend import KernelSa, SaId

@@ -1,7 +1,5 @@
 """Monitors the kernel's EXPIRE events for packet limits."""
 
-from __future__ import annotations
-
 import errno
 from types import TracebackType
 from typing import Self

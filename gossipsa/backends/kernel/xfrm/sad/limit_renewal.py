@@ -1,7 +1,5 @@
 """Renews the limits of SAs with segmentation offload before they run out. See `segmentation`."""
 
-from __future__ import annotations
-
 import trio
 
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters

@@ -4,8 +4,6 @@ The kernel finds such an SA only if the request has its mark. Without these noti
 SAs could show that a missing SA does not exist.
 """
 
-from __future__ import annotations
-
 import errno
 from socket import htons
 

@@ -1,7 +1,5 @@
 """Dumps the SAs, and decodes only those that have changed since the previous dump."""
 
-from __future__ import annotations
-
 import struct
 from functools import partial
 from zlib import crc32
@@ -15,7 +13,7 @@ from gossipsa.backends.netlink.sockets import RequestSocket
 
 _START = struct.Struct("=IH66x20s92xQ")
 """A message's length and type, the SA's destination and SPI, and its packet count."""
-_Fingerprint = tuple[bytes, int, int]
+type _Fingerprint = tuple[bytes, int, int]
 """The last two of those, and a checksum for all rarer changes. A copy of the message would hold its keys."""
 _KEPT_MAX = 1.5
 """Decoded SAs for each current one. Dropping the outdated ones costs more than finding the unchanged ones."""

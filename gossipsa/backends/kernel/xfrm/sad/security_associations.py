@@ -1,13 +1,11 @@
 """The kernel's SAD: dump, sequence numbers, packet limits, installation, deletion."""
 
-from __future__ import annotations
-
 import errno
 import math
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 import trio
@@ -40,8 +38,6 @@ from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import Carrier, decode_
 from gossipsa.backends.netlink.framing import NetlinkRefusal, encode_request
 from gossipsa.backends.netlink.sockets import RequestSocket
 from gossipsa.errors import KernelError
-
-T = TypeVar("T", KernelSa, SaRecord, SaCopy, Carrier)
 
 _MARKS_LAST_S = 0.25
 """How long a listing of marks stays valid, so that polling for SAs does not dump the SAD each time."""
@@ -308,7 +304,7 @@ class SecurityAssociations:
                 answers.try_to_encode(index, encode_change, changes[index], found)
         return await answers.execute(self._requests)
 
-    async def _look_up(
+    async def _look_up[T: (KernelSa, SaRecord, SaCopy, Carrier)](
         self,
         ids: Sequence[SaId],
         decode: Callable[[memoryview, int, int], T | None],
@@ -375,7 +371,7 @@ def _is(answer: object, code: int) -> bool:
     return isinstance(answer, KernelError | NetlinkRefusal) and answer.errno == code
 
 
-def _present(found: Sequence[T | NetlinkRefusal]) -> list[T]:
+def _present[T: (KernelSa, SaRecord, SaCopy, Carrier)](found: Sequence[T | NetlinkRefusal]) -> list[T]:
     """Return the SAs that were found. Raises KernelError for any refusal other than ESRCH."""
     for refusal in found:
         if isinstance(refusal, NetlinkRefusal) and refusal.errno != errno.ESRCH:

@@ -5,8 +5,6 @@ carry the counters with which an SA starts and ends, so the meter follows them t
 counters under a new ID.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Sequence
 from dataclasses import dataclass

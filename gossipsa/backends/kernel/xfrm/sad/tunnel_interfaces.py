@@ -3,8 +3,6 @@
 An XFRM interface uses the SAs with its ID (strongSwan's if_id). A VTI uses those whose mark is its key.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Sequence
 from socket import ntohl

@@ -5,8 +5,6 @@ takes precedence over the guard tables, so these policies drop what would leave 
 after all other policies and expire after some minutes. Policies that older versions left expire here too.
 """
 
-from __future__ import annotations
-
 import errno
 import time
 from collections.abc import Iterable, Sequence

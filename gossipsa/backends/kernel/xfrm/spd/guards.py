@@ -5,8 +5,6 @@ none of them matches: for example, when the client has just gone, its new SAs be
 a packet lacks the mark that the policies require.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple

@@ -5,8 +5,6 @@ policy, or the kernel would treat the two as one when adding or deleting. Its se
 value in the `user` field, which the kernel compares to identify policies but ignores when it matches packets.
 """
 
-from __future__ import annotations
-
 import errno
 import ipaddress
 import struct

@@ -1,7 +1,5 @@
 """The XFRM request socket that remembers policies, so that a deleted one can be sent again unchanged."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Iterable, Sequence
 from itertools import compress
@@ -35,7 +33,7 @@ _ID = (UserPolicyIdField.layout.size, 60)
 _DELETION, _MARK, _IF_ID = map(int, (XfrmMessageType.DELPOLICY, XfrmAttribute.MARK, XfrmAttribute.IF_ID))
 _TYPE = int(XfrmAttribute.POLICY_TYPE)
 
-PolicyKey = tuple[bytes, int, bytes, bytes, bool]
+type PolicyKey = tuple[bytes, int, bytes, bytes, bool]
 """What identifies a policy in the kernel: selector, direction, mark, interface ID, and True for type sub."""
 
 

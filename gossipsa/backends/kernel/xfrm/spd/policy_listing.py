@@ -5,8 +5,6 @@ the SPD is dumped once, and kernel events add newer policies. Stale entries are 
 deleted by index and the kernel does not reuse an index soon.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import trio
@@ -88,7 +86,7 @@ class PolicyListing:
                         if message.type in _ADDITIONS:
                             self._note(buffer, message.start, message.end)
                 await trio.lowlevel.checkpoint()
-        except (OSError, NetlinkFormatError):
+        except OSError, NetlinkFormatError:
             return False
 
     def _skim(self, buffer: memoryview) -> int:

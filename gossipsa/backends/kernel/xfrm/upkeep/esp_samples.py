@@ -5,8 +5,6 @@ errors, and leave out the SPIs that work. Packet sockets see them before the fir
 addresses at which nothing is accepted. So a gateway on which all is well copies no packet.
 """
 
-from __future__ import annotations
-
 import logging
 import socket
 from collections import Counter

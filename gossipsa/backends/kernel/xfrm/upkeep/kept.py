@@ -1,7 +1,5 @@
 """The parts of the Linux backend that can compare their objects with the kernel and repair them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Socket filters drop the rest inside the kernel, so neither a mass takeover nor a
 wakes the daemon.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable, Mapping, Sequence
 from socket import htonl, htons
@@ -32,7 +30,7 @@ _LARGE_TABLE = 252
 _ROUTING_GROUPS = changes.LINKS + changes.ADDRESSES + changes.ROUTES + changes.RULES
 _READ_AT_ONCE = 512
 
-_Pattern = tuple[int, Mapping[int, int]]
+type _Pattern = tuple[int, Mapping[int, int]]
 """A message type, and the values that the bytes at some offsets must have."""
 
 

@@ -5,8 +5,6 @@ fitting policy never reaches the SA. So neither the SAs' counters nor a sample s
 counters are no guide either: which one rises depends on the fault, and some faults raise none.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Callable, Container, Mapping, Sequence
 from contextlib import suppress

@@ -5,8 +5,6 @@ outbound SA of its CHILD_SA, and that SA belongs to a client of this gateway. An
 because its sequence number was lost with it.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Awaitable, Callable, Container, Iterable, Sequence
 
