@@ -53,7 +53,7 @@ def found(request, package_for, tmp_path_factory):
 )
 def test_no_packet_is_lost(found, step, owner, alpha, beta):
     assert found[step]["versions"] == {"alpha": alpha, "beta": beta}
-    assert (found[step]["lost"], found[step]["owner"], found[step]["session"]) == (0, owner, found["session"])
+    assert (found[step]["lost"], found[step]["owner"], found[step]["logins"]) == (0, owner, 1)
 
 
 @pytest.mark.parametrize(
@@ -61,13 +61,18 @@ def test_no_packet_is_lost(found, step, owner, alpha, beta):
     [("failover to the new version", {"beta": NEW}), ("failover to the old version", {"alpha": OLD})],
 )
 def test_the_client_fails_over_between_the_versions(found, step, survivor):
-    assert (found[step]["versions"], found[step]["session"]) == (survivor, found["session"])
+    assert (found[step]["versions"], found[step]["logins"]) == (survivor, 1)
     assert found[step]["outage_s"] <= 2
 
 
 @pytest.mark.parametrize("daemon", ["old daemon", "new daemon"])
 def test_a_daemon_answers_after_its_files_are_replaced(found, daemon):
-    assert {command: said for command, (status, said) in found[daemon].items() if status} == {}
+    failed = {command: said for command, (status, said) in found[daemon].items() if status}
+    if daemon == "new daemon":
+        # A drill starts a process, and the rollback has removed the interpreter. Both commands say so.
+        assert "1 not checked" in failed.pop("verify")
+        assert "not checked" in failed.pop("doctor")
+    assert failed == {}
 
 
 def test_the_address_programs_keep_the_python_that_only_gossipsa_needs(found):
@@ -81,5 +86,5 @@ def test_a_program_that_imports_gossipsa_is_told_its_step(found):
     assert "is here, on visit" in found["programs"]["gossipsa-python"][1]
 
 
-def test_the_rollback_removes_the_interpreter(found):
-    assert found["left behind"] == ""
+def test_neither_version_leaves_files_behind(found):
+    assert (found["old directories"], found["left behind"]) == ("", "")

@@ -24,12 +24,13 @@ from tests.lab.certificates import CertificateAuthority
 NEW_PACKAGE = "new.package"
 """This checkout's package. It lies beside the release's, with which the pair is set up."""
 _APT = "DEBIAN_FRONTEND=noninteractive apt-get -qy -o Dpkg::Use-Pty=0"
+_AUTOREMOVE = f"{_APT} -o APT::AutoRemove::SuggestsImportant=false autoremove"
 _EXAMPLES = "/usr/share/doc/gossipsa/examples"
 _READY_S = 90
 _QUESTIONS = ("status", "members", "clients", "addresses", "history", "metrics", "verify", "doctor")
 _PROGRAMS = {
-    "autoremove": f"apt-mark auto python3 && {_APT} autoremove",
-    "autoremove without gossipsa": "apt-get --simulate autoremove gossipsa | grep '^Remv python3 '",
+    "autoremove": f"apt-mark auto python3 && {_AUTOREMOVE}",
+    "autoremove without gossipsa": f"{_AUTOREMOVE} --simulate gossipsa | grep '^Remv python3 '",
     "aws.py": f"python3 {_EXAMPLES}/addresses/aws.py --help",
     "hetzner.py": f"python3 {_EXAMPLES}/addresses/hetzner.py --help",
     "PYTHONPATH": f"PYTHONPATH=/usr/lib/gossipsa python3 {_EXAMPLES}/visit_counter.py",
@@ -54,7 +55,7 @@ def _observe(mesh: Mesh, action: Callable[[], object]) -> dict[str, Any]:
     return {
         "lost": sum(flow["lost"] for flow in flows),
         "outage_s": max(flow["outage_s"] for flow in flows),
-        "session": mesh.clients[0].session().get("responder-spi"),
+        "logins": mesh.clients[0].log().count("established between"),
         "owner": mesh.owner().name,
         "versions": {each.name: mesh.report(each).version for each in mesh.gateways if each.is_up},
     }
@@ -79,14 +80,14 @@ def _play(mesh: Mesh, old: str, found: dict[str, Any]) -> None:
         mesh.wait_ready(_READY_S)
 
     mesh.connect_clients()
-    found["session"] = mesh.clients[0].session()["responder-spi"]
     install("upgrade of the standby", beta, f"{_APT} install ./new.deb")
     cut_owner("failover to the new version")
     install("unpacking of the new version", alpha, "dpkg --unpack new.deb")
+    found["old directories"] = alpha.run("find /usr/lib/gossipsa/gossipsa -type d -name '_[a-z]*'").stdout
     found["old daemon"] = _outcomes(alpha, questions)
     cut_owner("failover to the old version")
     install("upgrade of the owner", alpha, "dpkg --configure gossipsa")
-    found["programs"] = _outcomes(beta, _PROGRAMS)
+    found["programs"] = _outcomes(alpha, _PROGRAMS)
     install("rollback of the standby", beta, f"{_APT} --allow-downgrades install ./{old}")
     install("unpacking of the old version", alpha, f"dpkg --unpack {old}")
     found["new daemon"] = _outcomes(alpha, questions)
