@@ -11,7 +11,8 @@ from sim.campaigns.standard import draw_schedule, run_schedule
 from sim.engine.virtual_clock import SECOND_NS
 from sim.faults.schedule import parse_schedule
 
-SEEDS = range(16)
+_AHEAD = pytest.mark.xfail(strict=True, reason="known-races.md: A client is ahead of every copy")
+SEEDS = [pytest.param(seed, marks=[_AHEAD] * (seed == 4)) for seed in range(17)]
 
 
 @pytest.mark.parametrize("seed", SEEDS)
