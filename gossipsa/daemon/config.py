@@ -190,7 +190,8 @@ class Configuration:
         metadata=holds(Key("kernel", "counters_interval_ms", milliseconds(1_000, lowest=100, highest=60_000)))
     )
     """How often ESP sequence numbers are read from the kernel and sent to the replicas; 100 ms to 60 s. After
-    a failover, packets from the last interval can be replayed until the client is rekeyed."""
+    a failover, packets from the last interval can be replayed until the client has sent 64 more, or is
+    rekeyed."""
     admin_socket: Path = field(metadata=holds(Key("admin", "socket", path(ADMIN_SOCKET))))
     """The Unix socket through which commands such as `gossipsa status` talk to the daemon. It is created with
     mode 0600. With `ike.reserve_leases`, the list of leases is stored beside it, so its directory should be

@@ -5,12 +5,12 @@ lacks. Start with `adapter`, which implements the daemon's IKE interface.
 
 The layers below it, from the top. Each imports only from those below it:
 
-    _pools       virtual IPs in charon's pools
-    _exporting   the state of charon's own clients
-    _importing   other gateways' clients
-    _ha          the link to the ha plugin
-    _vici        the control socket
-    _files       strongSwan's configuration
+    pools        virtual IPs in charon's pools
+    exporting    the state of charon's own clients
+    importing    other gateways' clients
+    ha           the link to the ha plugin
+    vici         the control socket
+    files        strongSwan's configuration
 
 All of them share `errors`, `segments` and `settings`.
 """

@@ -506,7 +506,7 @@ SEQUENCE_NUMBERS = (
         "info",
         "could not have its replay window advanced",
         "The replay window could not be advanced past the packets that the former owner received. Those "
-        "packets can be replayed until the client is rekeyed.",
+        "packets can be replayed until the client has sent one window of new packets, or is rekeyed.",
     ),
     EventKind(
         "counters-unread",

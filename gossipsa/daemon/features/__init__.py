@@ -13,6 +13,7 @@
 - `notify`: programs that run when a service address moves.
 - `leases`: pools of virtual IPs that gateways share.
 - `ends`: `gossipsa disconnect`, and the stored ends of sessions.
+- `joining`: tells the mesh that `gossipsa setup` has not finished here.
 - `reauthentication`: deadlines that follow their clients.
 - `groups`, `routed`, `address_requests`: what service addresses need beside the address itself.
 - `applications`: the stream of clients, and their attachments.

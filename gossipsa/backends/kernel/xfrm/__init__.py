@@ -3,11 +3,11 @@
 The layers below it, from the top. Each imports only from those below it:
 
     _hot_standby   armed clients' messages
-    _upkeep        repairs after other programs' changes
-    _routing       routes and routing rules
-    _spd           policies
-    _sad           SAs, their counters and limits
-    _codec         message layouts
+    upkeep         repairs after other programs' changes
+    routing        routes and routing rules
+    spd            policies
+    sad            SAs, their counters and limits
+    codec          message layouts
 
 All of them share `counters` and `pacing`. `ike_sockets` sends and captures IKE messages on raw sockets.
 

@@ -61,7 +61,7 @@ class GroupClaim(FailoverComponent):
             self._ask(name, now_ns)
 
     @property
-    def is_refused(self) -> bool:
+    def is_owner_vouched_for(self) -> bool:
         return self._repeats > _REPEATS_MAX
 
     def hear(self, name: GatewayName, answer: AnswerGroupClaim, now_ns: int) -> bool:

@@ -393,7 +393,7 @@ class GroupTakeovers(FailoverComponent):
             is_released=group.cause is not Cause.DIED,
             address=group.address,
             has_owner_returned=group.is_owner_back,
-            is_claim_refused=group.claim.is_refused,
+            is_claim_refused=group.claim.is_owner_vouched_for,
             needs_answers=group.needs_answer,
             has_started=waiting is None,
             has_timed_out=waiting is not None and self._now_ns >= waiting.until_ns,
