@@ -36,10 +36,10 @@
 #endif
 #define NOBODY 3
 
-/* The states of gossipsa/core/failover/state/states.py. A gateway rests in four of them: kept, queued, redirecting and
+/* The states of gossipsa/core/failover/state/states.py. A gateway rests in four of them: replica, queued, redirecting and
  * ours. It passes through or skips the others, which do not affect the properties. A switchover is a takeover from
  * a live owner, which the model allows at any time: the owner's consent changes no sequence number (rule R9). */
-mtype = { kept, waiting, claiming, queued, installing, ready, redirecting, activating, yielded, removing, held, ours, chosen, offered, moving, leaving, recalling };
+mtype = { replica, waiting, claiming, queued, installing, ready, redirecting, activating, yielded, removing, held, ours, chosen, offered, moving, leaving, recalling };
 
 #define LANE(number) (1 << (((number) - 1) % LANES))
 
@@ -93,7 +93,7 @@ inline transmit(g, first, last) {
 }
 
 inline forget(g) {
-    gateway[g].step = kept;
+    gateway[g].step = replica;
     gateway[g].begins = 0;
     gateway[g].lanes = 0;
     gateway[g].seen = 0;
@@ -197,12 +197,12 @@ inline receive_copy(s, g, is_consented) {
     if
     :: gateway[g].step == ours && is_consented ->
         go(g, ours, chosen); go(g, chosen, offered); go(g, offered, moving); go(g, moving, leaving);
-        yield(g); go(g, leaving, kept)
-    :: gateway[g].step == ours && !is_consented -> yield(g); go(g, ours, kept)
+        yield(g); go(g, leaving, replica)
+    :: gateway[g].step == ours && !is_consented -> yield(g); go(g, ours, replica)
     :: gateway[g].step == redirecting ->
-        go(g, redirecting, removing); yield(g); go(g, removing, held); go(g, held, kept)
+        go(g, redirecting, removing); yield(g); go(g, removing, held); go(g, held, replica)
     :: gateway[g].step == queued && (copy[s].counter != gateway[g].counter || copy[s].holder != gateway[g].holder) ->
-        go(g, queued, kept); gateway[g].begins = 0
+        go(g, queued, replica); gateway[g].begins = 0
     :: else
     fi;
     gateway[g].counter = copy[s].counter;
@@ -237,7 +237,7 @@ inline make_epoch(g, r, q, above) {
 /* A replica claims the client, whether or not its owner is dead. A replica with no numbers left may send only
  * after a rekey, so it does nothing with this key. */
 inline claim(g) {
-    go(g, kept, waiting);
+    go(g, replica, waiting);
     go(g, waiting, claiming);
     first_number(g, gateway[g].ceiling, n);
 #ifdef WITHOUT_NEW_KEY
@@ -248,7 +248,7 @@ inline claim(g) {
 #endif
     if
     :: n != 0 -> gateway[g].begins = n; go(g, claiming, queued)
-    :: else -> go(g, claiming, kept)
+    :: else -> go(g, claiming, replica)
     fi
 }
 
@@ -262,7 +262,7 @@ inline claim(g) {
         first_number(G, gateway[G].ceiling, m); \
         if :: m != 0 -> gateway[G].ceiling = m; transmit(G, m, m) :: else fi; \
         n = 0; m = 0 } \
-    :: d_step { gateway[G].step == kept && gateway[G].holder != NOBODY && gateway[G].counter < EPOCHS -> \
+    :: d_step { gateway[G].step == replica && gateway[G].holder != NOBODY && gateway[G].counter < EPOCHS -> \
         claim(G); n = 0 } \
     /* Install the SAs with a packet limit and an outbound block, then send the redirect. */ \
     :: d_step { gateway[G].step == queued -> \
@@ -279,7 +279,7 @@ inline claim(g) {
         transmit(G, gateway[G].ceiling, TAKERS_LIMIT(G)); n = 0 } \
     /* No response: remove the SAs. Their numbers are unused, and remain available for the next attempt. */ \
     :: d_step { gateway[G].step == redirecting -> \
-        go(G, redirecting, removing); gateway[G].begins = 0; go(G, removing, held); go(G, held, kept) } \
+        go(G, redirecting, removing); gateway[G].begins = 0; go(G, removing, held); go(G, held, replica) } \
     /* Rule R10: the holder of a service address sends before the response, and then fails or has to reinstall. \
      * If it succeeds instead, it has only sent the same numbers sooner. */ \
     :: d_step { gateway[G].step == queued -> \
@@ -287,7 +287,7 @@ inline claim(g) {
         make_epoch(G, R, Q, gateway[G].counter); \
         go(G, installing, ready); \
         transmit(G, gateway[G].begins, gateway[G].begins); \
-        go(G, ready, removing); SPEND(G); gateway[G].begins = 0; go(G, removing, held); go(G, held, kept); n = 0 } \
+        go(G, ready, removing); SPEND(G); gateway[G].begins = 0; go(G, removing, held); go(G, held, replica); n = 0 } \
     /* An owner that hears from its client, or reclaims it, raises its epoch above a competing one. */ \
     :: d_step { gateway[G].step == ours && HIGHER(G, R) -> \
         go(G, ours, recalling); make_epoch(G, R, Q, gateway[R].counter); go(G, recalling, ours) } \

@@ -259,7 +259,7 @@ def comparing(b, answer, note_change=list):
 @pytest.mark.parametrize(
     ("answer", "why"),
     [
-        (b'{"error":"this version of gossipsa does not support the query inventory"}', "too old"),
+        (b'{"error":"this version of gossipsa does not support the query inventory"}', "invalid"),
         (b"\x81\xa9inventory\xc4\x01x", "invalid"),
     ],
 )
