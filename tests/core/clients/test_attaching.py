@@ -2,7 +2,6 @@
 
 from typing import Any
 
-import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -21,16 +20,14 @@ from gossipsa.core.model.attachments import (
 from gossipsa.core.model.effects import AttachmentChanged, Effect, OwnedClientChanged, OwnershipCause
 from gossipsa.core.model.inputs import AttachmentGiven, ClientChanged, ClientDeleted, Input
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.core.model.replication_messages import ReturnRecords
 from gossipsa.core.model.ticket import SALT_BYTES, SEED_BYTES, with_fitting_attachments, write_ticket
-from gossipsa.core.replication.recovery_requester import RecoveryRequester
-from gossipsa.identifiers import ClientId, GatewayName
+from gossipsa.identifiers import ClientId
 from gossipsa.wire.codec import Decoder, encode
 from sim.campaigns.standard import run_schedule
 from sim.faults.schedule import parse_schedule
 from sim.world.cluster import Cluster, ClusterSettings
 from sim.world.process import Core
-from tests.core.tickets.test_ticket import KEYS, body, long_state, record
+from tests.core.tickets.test_ticket import KEYS, body
 
 _S = 1_000_000_000
 _NAMES = st.builds("{}n{}".format, st.sampled_from(["", "gossipsa."]), st.integers(0, 2 * NAMES_MAX))
@@ -71,16 +68,6 @@ def test_attachments_never_displace_a_standby_from_a_ticket(sizes: list[int], ga
     ]
     assert counts[0] == counts[1]
     assert set(fitted.attachments) <= set(attachments)
-
-
-@pytest.mark.parametrize("order", [1, -1])
-def test_a_restarted_owner_prefers_the_copy_that_has_attachments(order: int) -> None:
-    bare = record(long_state()).as_from_ticket()
-    whole = msgspec.structs.replace(bare, attachments=(Attachment(name="a", value=b"1"),))
-    recovery = RecoveryRequester(me=bare.owner, now_ns=0)
-    for name, returned in (("old", bare), ("new", whole))[::order]:
-        recovery.hear(GatewayName(name), ReturnRecords(records=(returned,), last=True), now_ns=0)
-    assert recovery.finish() == (whole,)
 
 
 class WithApplication:

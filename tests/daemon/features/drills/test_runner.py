@@ -56,6 +56,7 @@ class Owner(DrillRunner):
             tell=self._demote,
             report=lambda report: self.events.append((report.event, report.gateway)),
             accused=lambda: self.accused,
+            examine=lambda: None,
         )
 
     async def _demote(self, event):
