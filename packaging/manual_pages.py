@@ -81,7 +81,7 @@ def _title(page: str, manual: str) -> str:
 def _command(parser: argparse.ArgumentParser) -> Iterator[str]:
     """The subsection of one command, followed by those of its subcommands."""
     yield f'.SS "{_escaped(parser.prog)}"'
-    parser.color = False  # Since Python 3.14, the usage has escape sequences if the build runs in a terminal.
+    parser.color = False  # The usage would have escape sequences if the build runs in a terminal.
     usage = " ".join(parser.format_usage().split()[1:]).replace(" [-h]", "")
     yield from (".ad l", _escaped(usage), ".ad")
     yield from _paragraphs(parser.description or "")

@@ -60,7 +60,7 @@ EXAMPLES = (
         "0 quirk c3 android; 2247 divide g1,g2|g3,g4 +10017; 17418 divide g1,g2|g3,g4 +16040",
     ),
     (Cause.CROSSED_REKEY, 1799130055, f"{CROSSING}; 8018 lose from c2 1"),
-    (Cause.FORMER_TICKET, 1799300001, f"{MOVED_BY_TICKET}; 1000 sleep c1 +8000; 3000 crash g2 +1000"),
+    (Cause.FORMER_TICKET, 6, f"{MOVED_BY_TICKET}; 1000 sleep c1 +8000; 3000 crash g2 +1000"),
     (Cause.TIMEOUT, 1, f"g2 c1; {ANDROID_REKEYS}; 0 oneway c1 g1 ike +5000; 5000 oneway g1 c1 ike +4000"),
     (Cause.TIMEOUT, 1, f"g4 c1; 0 service sites; 2892 unroute g1 +23000; 4000 rekey c1 ike; {ANDROID}"),
     (Cause.TIMEOUT, 1, f"g2 c1; 0 service sites; {ANDROID}; 0 sleep c1 +2890; 2892 unroute g1 +23000"),
