@@ -113,6 +113,9 @@ def _copy_interpreter(prefix: Path, home: Path) -> None:
     shutil.copytree(
         prefix / _STANDARD_LIBRARY, home / _STANDARD_LIBRARY, ignore=_LEFT_OUT, copy_function=shutil.copyfile
     )
+    # pip needs the headers to build a library for a program's virtual environment.
+    headers = f"include/python{interpreter.VERSION}"
+    shutil.copytree(prefix / headers, home / headers, copy_function=shutil.copyfile)
     (home / _STANDARD_LIBRARY / "site-packages").mkdir()
     (home / _STANDARD_LIBRARY / "site-packages/gossipsa.pth").write_text("../../../..\n")
     for package, libraries in {"python": [], **_SHARED_LIBRARIES}.items():

@@ -25,6 +25,7 @@ dpkg -i --ignore-depends=nftables package.deb
 gossipsa --version
 gossipsa-python -m venv --system-site-packages environment
 environment/bin/python -c 'import gossipsa.api, pip, sqlite3, ssl; "".encode("gbk")' &&
+    test -f "$(environment/bin/python -c 'import sysconfig as s; print(s.get_path("include"))')/Python.h" &&
     echo "usable by programs"
 sed -n 's/^  \\//\\//p' /usr/share/doc/gossipsa/copyright | xargs ls > /dev/null
 echo "licensed:" $(grep -Eo '^(python|openssl|trio) ' /usr/share/doc/gossipsa/copyright)
