@@ -40,5 +40,5 @@ def test_claim_that_names_a_former_owner_is_refused_while_the_owners_charon_answ
         client=record.client, epoch=Epoch.above(record.epoch.counter, claimant.boot), ceilings=()
     )
     claims = _parts(cluster, judge.gateway).coordinator.claims
-    verdict, _ = claims.judge(claimant, claim, GatewayName("former"), cluster.clock.now_ns)
+    verdict, _ = claims.judge(claimant, claim, GatewayName("former"), cluster.clock.now_ns, outbid_by=None)
     assert verdict is ClaimVerdict.OWNER_ALIVE
