@@ -268,16 +268,25 @@ class NetworkGuards:
             await self._apply_all(again=True)
 
     async def _follow_pools(self) -> None:
-        """Read the pools when a client has an address outside the known ones."""
+        """Read the pools when a client has an address outside the known ones, and from then on regularly.
+
+        A removed pool must not stay guarded, because its network may get another use. It goes once two
+        readings lack it: a charon that has just started may not have all its pools yet.
+        """
+        before = self._own.published or frozenset()
         while True:
-            await self._pools_wanted.wait()
+            if not self._own.published:
+                await self._pools_wanted.wait()
             self._pools_wanted = trio.Event()
             pools = await self._read_pools()
             if pools is None:
                 self._pools_wanted.set()
             else:
-                self._own.publish(map(prefix_of, pools))
-                self._note_change()
+                version, present = self._own.version, frozenset(map(prefix_of, pools))
+                self._own.publish(present | before)
+                before = present
+                if self._own.version != version:
+                    self._note_change()
             await trio.sleep(_POOLS_FRESH_S)
 
     async def _save(self) -> None:

@@ -34,6 +34,7 @@ class Host:
         self.name, self.mesh = GatewayName(name), mesh
         self.guarded: dict[str, set[str]] = {}
         self.refuses_version = 0
+        self.pools = [POOL, OTHER_POOL]
         self.reports: list[Report] = []
         directory.mkdir(exist_ok=True)
         (directory / "boot_id").write_text(boot_id)
@@ -63,7 +64,7 @@ class Host:
         self.guards.note(NoteClientNetworks(home=GatewayName("a"), owner=holder, state=state))
 
     async def _read_pools(self) -> list[IpNetwork]:
-        return [ip_network(POOL), ip_network(OTHER_POOL)]
+        return list(map(ip_network, self.pools))
 
     async def _send(self, event: Any) -> None:
         assert isinstance(event, SayToGateway)
@@ -135,6 +136,17 @@ async def test_own_networks_are_guarded_after_a_reboot_but_not_after_a_restart(t
         assert a.guarded == {}
     async with running(tmp_path, "a", boot_id="2") as (a,):
         assert a.guarded == {"a": {POOL, OTHER_POOL}}
+
+
+@pytest.mark.parametrize(("missing_s", "guarded"), [(130, {POOL}), (70, {POOL, OTHER_POOL})])
+async def test_removed_pool_is_not_guarded_after_a_reboot(tmp_path, autojump_clock, missing_s, guarded):
+    async with running(tmp_path, "a") as (a,):
+        a.note(owner="a")
+        await settle()
+        a.pools = [POOL]
+        await trio.sleep(missing_s)
+    async with running(tmp_path, "a", boot_id="2") as (a,):
+        assert a.guarded == {"a": guarded}
 
 
 @pytest.mark.parametrize(("version", "refused"), [(4, [CLIENT]), (6, [])])
