@@ -22,13 +22,13 @@ def test_deletion_does_not_end_the_session_that_is_being_taken_over(faults, seed
     assert (outcome.problem, outcome.fates) == ("", {"c1": Fate.SERVED})
 
 
-@pytest.mark.parametrize("service", ["route", "lan"])
-def test_session_survives_in_a_pair_if_the_route_leads_to_the_deleting_charon(service, monkeypatch):
+@pytest.mark.parametrize(("service", "seed"), [("route", 2), ("lan", 1)])
+def test_session_survives_in_a_pair_if_the_route_leads_to_the_deleting_charon(service, seed, monkeypatch):
     """charon deletes before gossipsa runs, which is a known race. The standby must keep the session."""
     schedule = f"g2 c1; 0 service {service}; 400 waver g1 40 +5000; 1300 suspend g1 +1200"
-    assert play(schedule, 1).violation.checker == "NoDismissal"
+    assert play(schedule, seed).violation.checker == "NoDismissal"
     monkeypatch.setattr(NoDismissal, "observe", lambda *_: None)
-    outcome = play(schedule, 1)
+    outcome = play(schedule, seed)
     assert (outcome.problem, outcome.fates) == ("", {"c1": Fate.SERVED})
 
 
