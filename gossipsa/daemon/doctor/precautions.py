@@ -49,7 +49,9 @@ def missing_precautions(
             Check.ADDRESSES,
             Check.KERNEL,
             reason=f"cannot tell whether systemd-networkd would delete routes and addresses: {error}",
-            remedy="run the command as root, or compare its settings with docs/client-routes.md",
+            remedy="networkd still uses a file that is gone: run `networkctl reload`, and check again"
+            if isinstance(error, FileNotFoundError)
+            else "run the command as root, or compare its settings with docs/client-routes.md",
         )
 
 

@@ -51,6 +51,13 @@ def check_spi_range(charon: CharonFacts) -> Iterator[Outcome]:
             f"{' and '.join(SPI_SETTINGS)}: see docs/installation.md",
         )
         return
+    if ignored := next((each for each in SPI_SETTINGS if each in files.overridden), None):
+        yield warning(
+            Check.KERNEL,
+            f"charon ignores the range of SPIs in {files.overridden[ignored]}, because "
+            f"{files.origins[ignored]} sets another",
+            f"delete {' and '.join(SPI_SETTINGS)} from the file whose range you do not want",
+        )
     with suppress(OSError):
         # Not the time of modification, which setup keeps when it adds a range.
         changed_ns = max(files.origins[it].stat().st_ctime_ns for it in SPI_SETTINGS if it in files.origins)

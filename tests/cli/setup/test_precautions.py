@@ -66,6 +66,14 @@ def test_the_operators_range_stays_even_if_it_overlaps(gateway, file, setting):
     assert configured_range(gateway.settings) == before
 
 
+def test_doctor_names_a_later_range_of_the_operator_that_is_overridden(gateway):
+    run(gateway, FIRST)
+    gateway.write("strongswan.d/charon.conf", "charon {\nspi_min = 0xd1000000\nspi_max = 0xd1ffffff\n}\n")
+    gateway.restart_charon()
+    assert configured_range(gateway.settings) in SLICES
+    assert about_spis(gateway)[0] == ["warning"]
+
+
 def test_a_repeat_gives_up_a_range_that_another_gateway_has(gateway):
     run(gateway, FIRST)
     before = configured_range(gateway.settings)

@@ -82,6 +82,8 @@ class CharonConfiguration:
     """The settings of strongswan.conf by dotted name, as the daemon sees them: all under `charon.`."""
     origins: Mapping[str, Path] = field(default_factory=dict)
     """The file that holds each of `settings`."""
+    overridden: Mapping[str, Path] = field(default_factory=dict)
+    """An earlier file that gives a setting another value."""
     swanctl: SettingsFile = field(default_factory=SettingsFile)
     """The sections `connections` and `pools` of swanctl.conf."""
     connections: Mapping[str, ConfiguredConnection] = field(default_factory=dict)
@@ -134,6 +136,7 @@ def read_charon_configuration(*, daemon: str = "charon") -> CharonConfiguration:
         file=None if _is_missing(file) else file,
         settings=settings,
         origins={name: Path(each) for name, each in origins.items()},
+        overridden={".".join(path): each for path, each in main.overridden.items()},
         swanctl=swanctl,
         connections={each.name: each for each in connections},
         secrets_file=None if _is_missing(secrets) else secrets,

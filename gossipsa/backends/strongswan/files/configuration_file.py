@@ -58,6 +58,8 @@ class SettingsFile:
     values: dict[tuple[str, ...], str] = field(default_factory=dict)
     origins: dict[tuple[str, ...], Path] = field(default_factory=dict)
     """The file that holds each setting."""
+    overridden: dict[tuple[str, ...], Path] = field(default_factory=dict)
+    """An earlier file that gives a setting another value."""
     unreadable: dict[Path, str] = field(default_factory=dict)
     """Files that could not be read, with the reason."""
 
@@ -235,8 +237,10 @@ def _collect(
         found.unreadable[file] = f"syntax error: {error}"
     for statement in _statements(text):
         if isinstance(statement, Setting):
-            found.values[(*within, *statement.path)] = statement.value
-            found.origins[(*within, *statement.path)] = file
+            path = (*within, *statement.path)
+            if found.origins.get(path, file) != file and found.values[path] != statement.value:
+                found.overridden[path] = found.origins[path]
+            found.values[path], found.origins[path] = statement.value, file
         elif isinstance(statement, _Reference):
             references.append(_Reference((*within, *statement.section), statement.other))
         elif len(including) < _DEPTH_MAX:
