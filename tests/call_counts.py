@@ -1,7 +1,6 @@
 """Measures work by counting function calls, which does not depend on the machine's load."""
 
 import cProfile
-import gc
 from collections import Counter
 from contextlib import contextmanager
 
@@ -10,12 +9,7 @@ from contextlib import contextmanager
 def counted_calls():
     """Yield a counter that has the calls of each source file once the block has ended."""
     calls = Counter()
-    # Python 3.11.2 can crash if a collection starts while it calls a profiler.
-    gc.disable()
-    try:
-        with cProfile.Profile() as profile:
-            yield calls
-    finally:
-        gc.enable()
+    with cProfile.Profile() as profile:
+        yield calls
     for each in profile.getstats():
         calls[getattr(each.code, "co_filename", "")] += each.callcount

@@ -21,7 +21,7 @@ async def calls_a_client(nursery, size):
     assert len(bench.paths.redelivered) == size // 5
     assert not bench.reconciler.kernel_only()
     await bench.stop()
-    return sum(count for file, count in calls.items() if "_reconciler" in file) / size
+    return sum(count for file, count in calls.items() if "backends/reconciler/" in file) / size
 
 
 async def test_four_times_as_many_clients_are_four_times_the_work(nursery, autojump_clock):

@@ -87,8 +87,8 @@ def test_copy_is_not_armed_beside_a_connection_that_the_standby_serves(shared):
 def test_probe_is_answered_without_a_batch_of_the_takeover():
     mesh = ArmedMesh("lan", 600)
     mesh.kill(OWNER)
-    # The batches begin when the pings no longer carry the news of that death.
-    mesh.delays_ns[ForwardArmed] = 3 * SECOND
+    # The batches begin when the pings no longer carry the news of that death, and just before one arrives.
+    mesh.delays_ns[ForwardArmed] = 2_970 * SECOND // 1_000
     holder = mesh.wait_for(ForwardArmed)
     mesh.wait(2.9)
     mesh.cost_ns, core, answers = SECOND // 50, mesh.cores[holder], []
