@@ -239,7 +239,7 @@ def test_deletion_while_the_fates_are_found_is_explained_too():
         "533 idle c4 +4140; 1617 lose to c3 1; 2840 divide g1,g2|g3,g4 +11228; 3206 sleep c3 +15728; "
         "3376 sleep c2 +9390; 3939 idle c1 +23595; 6206 lose to c4 5; 14120 disconnect c3 g1"
     )
-    assert verdict(text, 1799700054) == (None, {"c2": Cause.REPEATED_REKEY})
+    assert verdict(text, 6) == (None, {"c2": Cause.REPEATED_REKEY})
 
 
 def test_keys_from_before_a_partition_must_be_on_both_sides(monkeypatch):
