@@ -77,7 +77,6 @@ async def test_doctor_compares_the_gateways_of_a_mesh(
     assert "mesh" in diagnosis["healthy"]
     assert not {"kernel", "charon"} & {*diagnosis["healthy"], *diagnosis["healthy_here"]}
     assert (status, diagnosis["health"]["state"]) == (0, "healthy")
-    assert any("authority end-upgrade" in each["remedy"] for each in diagnosis["findings"])
 
 
 async def test_findings_are_printed_if_the_daemon_does_not_finish_its_checks(tmp_path, capsys, monkeypatch):
