@@ -75,6 +75,7 @@ NOT_DECODERS = {
         )
     },
     "gossipsa.core.addresses.paths:PathProbes.hear": "looks at a message as `ike-sign-of-life` does",
+    "gossipsa.wire.handshake:read_greeting": "passes its bytes to the decoder of `Greeting`, which is fuzzed",
     "gossipsa.core.failover.state.redirect:Redirect.hear": "opens by `open_message`, and never raises",
     "gossipsa.core.failover.hot_standby.bursts:Burst.hear": "passes the message to `Redirect.hear`",
 }

@@ -14,7 +14,7 @@ from tests.product_files import product_files
 
 ROOT = Path(gossipsa.__file__).parent
 NAMES = re.compile(
-    r"^(decode|parse|open|peek|split|unpack|read|load|accept|answer|feed|from_private|from_seed|from_text|hear|is_sign_of)"
+    r"^(decode|parse|open|peek|split|unpack|read|load|accept|answer|feed|from_private|from_seed|from_text|hear|is_probe)"
     r"(_|$)"
 )
 INPUT = re.compile(r"\b(bytes|bytearray|memoryview|Buffer|Path)\b")
