@@ -32,7 +32,7 @@ logger = logging.getLogger(__name__)
 WAIT_S = 1.0
 """How long a segment's logins may take to finish before they are ended."""
 _NO_WAIT_S = 5.0
-"""After a wait in vain, the next flips do not wait for this long. A large takeover has many flips."""
+"""After a wait has timed out, further flips skip the wait for this long. A large takeover has many flips."""
 _POLL_S = 0.005
 _TRIES = 3
 
