@@ -163,6 +163,11 @@ class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
     """The networks that are routed into a bridge for containers or virtual machines. None if unknown."""
     spi_range: tuple[int, int] | None = None
     """`charon.spi_min` and `charon.spi_max`; None if they are not set, or unknown."""
+    tables: dict[str, bool] = {}
+    """Whether `metrics` and, on a gateway with service addresses, `notify` are configured; empty if
+    unknown."""
+    charon_timers: dict[str, float] = {}
+    """The timers of strongswan.conf, such as `charon.retransmit_tries`, with defaults; empty if unknown."""
 
     def ignores(self, *items: str) -> bool:
         """True if `[drift] ignore` names one of these items."""

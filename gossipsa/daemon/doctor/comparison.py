@@ -6,6 +6,7 @@ from itertools import combinations
 
 from msgspec.structs import replace
 
+from gossipsa.daemon.doctor.inherited_settings import compare_inherited_settings
 from gossipsa.daemon.doctor.input_checks import compare_closed_ports
 from gossipsa.daemon.doctor.login_checks import compare_authorities
 from gossipsa.daemon.doctor.site_checks import missing_vti
@@ -39,6 +40,7 @@ def compare(gateways: Digests, *, own: str, is_complete: bool = True) -> Iterato
         *_compare_algorithms(with_charon),
         *_compare_pools(with_charon),
         *compare_spi_ranges(with_charon),
+        *compare_inherited_settings(gateways),
         *_compare_service_addresses(gateways, is_complete=is_complete),
     ):
         yield replace(finding, gateway="") if finding.gateway == own else finding

@@ -27,6 +27,7 @@ from gossipsa.daemon.doctor.forecast_check import check_forecast
 from gossipsa.daemon.doctor.frr import check_frr
 from gossipsa.daemon.doctor.host_checks import check_charon_on_host, check_ha_link, check_host, ike_ports
 from gossipsa.daemon.doctor.host_facts import HostFacts, read_host
+from gossipsa.daemon.doctor.inherited_settings import charon_timers, optional_tables
 from gossipsa.daemon.doctor.input_checks import closed_ports, doubtful_ports
 from gossipsa.daemon.doctor.interfaces import without_route
 from gossipsa.daemon.doctor.keepalived import find_keepalived
@@ -126,6 +127,8 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
             for address, nat in configuration.address_backend.nat.items()
         },
         ignored=configuration.drift_ignore,
+        tables=optional_tables(configuration),
+        charon_timers=charon_timers(charon),
     )
     if charon is not None and host.knows(Check.CONNECTIONS):
         children = read_children(charon)
