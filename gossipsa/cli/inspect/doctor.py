@@ -11,7 +11,7 @@ import msgspec
 from gossipsa.cli.command_parser import describe
 from gossipsa.cli.common.asking import add_config, add_json, ask, print_json
 from gossipsa.cli.common.text_table import heading
-from gossipsa.cli.operate.verify import drill_table
+from gossipsa.cli.operate.verify import drill_table, summary
 from gossipsa.daemon.admin.admin_client import DaemonRefusedError, DaemonUnreachableError
 from gossipsa.daemon.config import load_configuration
 from gossipsa.daemon.doctor.examine import examine
@@ -27,11 +27,12 @@ from gossipsa.daemon.doctor.mesh_diagnosis import (
 from gossipsa.daemon.health.summary import assess
 from gossipsa.daemon.health.terminal_view import render_health
 from gossipsa.errors import ConfigurationError, GossipsaError
-from gossipsa.findings import OF_GATEWAY, Check, Examination, NotChecked, not_checked, problem
-from gossipsa.plain_text import plain
+from gossipsa.findings import OF_GATEWAY, Check, Examination, NotChecked, named, not_checked, problem
+from gossipsa.plain_text import plain, plural
 from gossipsa.status import GatewayStatus, Happening
 
 _RECENT_S = 3_600.0
+_NO_DRILLS = "No drill has run: `gossipsa verify TARGET` tests firewalls, NAT and routes with traffic."
 _ATTEMPTS = 3
 """The daemon waits 2 s for each gateway. A busy one needs longer, and keeps its result for the next try."""
 
@@ -48,13 +49,18 @@ def add_doctor(parser: argparse.ArgumentParser) -> None:
     describe(
         parser,
         "Checks the configuration, strongSwan and the kernel of every gateway, and compares the gateways "
-        "with each other. Each finding comes with its remedy, and checks that could not run are listed. The "
+        "with each other. Each finding comes with its remedy, and checks that could not run are named. The "
         "exit status is 1 if a finding is critical or degraded, such as a dead gateway, or if a required "
         "check could not run. Warnings alone leave it at 0.",
         examples=[("Check this gateway and the mesh", "sudo gossipsa doctor")],
     )
     add_config(parser)
     add_json(parser)
+    parser.add_argument(
+        "--all",
+        action="store_true",
+        help="also list the checks that passed, why others did not run, the drills, and what is never tested",
+    )
     parser.set_defaults(command=_doctor)
 
 
@@ -63,7 +69,7 @@ def _doctor(options: argparse.Namespace) -> None:
     if options.json:
         print_json(diagnosis)
     else:
-        for line in render(diagnosis):
+        for line in render(diagnosis, with_details=options.all):
             print(line)
     problems = any(finding.severity == "problem" for finding in diagnosis.findings)
     is_incomplete = any(each.required for each in diagnosis.not_checked)
@@ -142,11 +148,26 @@ def _converted[T](answers: dict[str, Any], kind: type[T]) -> dict[str, T]:
     return found
 
 
-def render(diagnosis: Diagnosis) -> Iterator[str]:
-    """The health summary with its reasons, the checks that passed, and what is left to verify by hand."""
+def render(diagnosis: Diagnosis, *, with_details: bool = False) -> Iterator[str]:
+    """The health summary with its reasons, and then what was checked."""
     unchecked = gap_reasons(diagnosis.not_checked, own=diagnosis.gateway)
     health = diagnosis.health or assess(None, findings=diagnosis.findings, unchecked=unchecked)
     yield from render_health(health, with_checks=True)
+    yield from _details(diagnosis) if with_details else map(plain, _overview(diagnosis))
+
+
+def _overview(diagnosis: Diagnosis) -> Iterator[str]:
+    yield ""
+    if diagnosis.healthy:
+        gateways = named(diagnosis.compared) or "this gateway"
+        yield f"{plural(len(diagnosis.healthy), 'check')} passed on {gateways}."
+    if skipped := dict.fromkeys(check for gap in diagnosis.not_checked for check in gap.checks):
+        yield f"Not checked, or only in part: {', '.join(skipped)}."
+    yield summary(diagnosis.drills) if diagnosis.drills else _NO_DRILLS
+    yield "`gossipsa doctor --all` has the details."
+
+
+def _details(diagnosis: Diagnosis) -> Iterator[str]:
     only_here = [check for check in diagnosis.healthy_here if check not in diagnosis.healthy]
     if diagnosis.healthy or only_here:
         yield heading("Checks that passed")
@@ -162,9 +183,10 @@ def render(diagnosis: Diagnosis) -> Iterator[str]:
         yield heading("Latest failover drills")
         yield from drill_table(diagnosis.drills, with_age=True)
     if diagnosis.not_tested:
-        yield heading("doctor sends no test traffic, so verify yourself")
+        yield heading("doctor itself does not test")
         yield from (f"- {each}" for each in diagnosis.not_tested)
-        yield "`gossipsa verify` tests firewalls, NAT and client routes with traffic."
+    if not diagnosis.drills:
+        yield _NO_DRILLS
 
 
 def _render_gaps(gaps: Iterable[NotChecked]) -> Iterator[str]:

@@ -1,6 +1,7 @@
 """`gossipsa rehearse`: predicts what would happen to a gateway's clients if it failed now."""
 
 import argparse
+from collections.abc import Iterable
 from pathlib import Path
 
 import msgspec
@@ -84,6 +85,8 @@ def _rehearse(options: argparse.Namespace) -> None:
         )
     elif not rehearsal.obstacle:
         print(f"{name} has no clients, so there is nothing to fail over.")
+        for owner in (each for each in _statuses(options.config) if each.served):
+            print(f"{owner.name} has {plural(owner.served, 'client')}: see `gossipsa rehearse {owner.name}`.")
     if rehearsal.site and rehearsal.clients:
         lost = rehearsal.lost_with_site
         print(
@@ -128,12 +131,15 @@ def _print_stop(rehearsal: Rehearsal) -> None:
 
 def _armed(config: Path, rehearsal: Rehearsal) -> dict[str, int]:
     """For how many of the gateway's clients each new owner is armed. Only the standby itself knows."""
-    statuses = msgspec.convert(ask(config, "members")["answers"], dict[str, GatewayStatus])
     return {
-        name: count
-        for name, status in statuses.items()
-        if name in rehearsal.carried and (count := status.armed.get(rehearsal.gateway))
+        status.name: count
+        for status in _statuses(config)
+        if status.name in rehearsal.carried and (count := status.armed.get(rehearsal.gateway))
     }
+
+
+def _statuses(config: Path) -> Iterable[GatewayStatus]:
+    return msgspec.convert(ask(config, "members")["answers"], dict[str, GatewayStatus]).values()
 
 
 def why_left(reason: str) -> str:

@@ -2,15 +2,16 @@
 
 import argparse
 import sys
+from pathlib import Path
 
 import msgspec
 
 from gossipsa.cli.command_parser import describe
-from gossipsa.cli.common.asking import add_config, add_json, ask, print_json
+from gossipsa.cli.common.asking import add_config, add_json, ask, ask_summary, print_json
 from gossipsa.cli.inspect.brief_status import render_brief
 from gossipsa.cli.inspect.safe_stop import require_safe_stop
 from gossipsa.cli.inspect.status_view import CLIENTS_SHOWN, render_status
-from gossipsa.daemon.health.summary import Health, assess
+from gossipsa.daemon.health.summary import Health, State, assess
 from gossipsa.status import GatewayStatus
 lazy from gossipsa.cli.inspect.readiness import require_ready
 
@@ -56,8 +57,8 @@ def add_status(parser: argparse.ArgumentParser) -> None:
     question.add_argument(
         "--ready",
         action="store_true",
-        help="for rolling upgrades: fail unless this gateway runs the installed version, has joined the "
-        "mesh, has its copies and has no fault",
+        help="for rolling upgrades: say whether this gateway is ready. Fail unless it runs the installed "
+        "version, has joined the mesh, has its copies and has no fault",
     )
     parser.set_defaults(command=_status)
 
@@ -65,6 +66,9 @@ def add_status(parser: argparse.ArgumentParser) -> None:
 def _status(options: argparse.Namespace) -> None:
     if options.safe_to_stop:
         require_safe_stop(options.config, as_json=options.json)
+        return
+    if options.ready and not (options.json or options.all or options.client is not None):
+        _say_if_ready(options.config, msgspec.convert(ask_summary(options.config), GatewayStatus))
         return
     answer = ask(options.config, "status")
     health = assess(msgspec.convert(answer, GatewayStatus))
@@ -81,6 +85,15 @@ def _status(options: argparse.Namespace) -> None:
             print(line)
     if options.ready:
         require_ready(options.config, status)
+
+
+def _say_if_ready(config: Path, status: GatewayStatus) -> None:
+    require_ready(config, status)
+    print(
+        f"Ready: {status.name} runs {status.version}, has joined the mesh, has its copies and has no fault."
+    )
+    if (health := assess(status)).state is not State.HEALTHY:
+        print(f"`gossipsa status` explains what does not affect this: {health.summary}")
 
 
 def is_like(client: dict[str, object], text: str) -> bool:

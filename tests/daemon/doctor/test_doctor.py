@@ -22,7 +22,7 @@ def test_each_problem_comes_with_its_remedy_and_fails_the_command(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (files,) = write_mesh(tmp_path, count=1, addresses=LoopbackAddresses(os.urandom), draw=os.urandom)
-    assert main(["doctor", "--config", str(files.configuration)]) == EXIT_FAILED
+    assert main(["doctor", "--all", "--config", str(files.configuration)]) == EXIT_FAILED
     said = capsys.readouterr()
     lines = said.out.splitlines()
     problem = next(
@@ -89,7 +89,8 @@ async def test_findings_are_printed_if_the_daemon_does_not_finish_its_checks(tmp
     async with trio.open_nursery() as nursery:
         host, _ = await nursery.start(_power_up, files, nursery)
         await host.start()
-        status = await trio.to_thread.run_sync(main, ("doctor", "--config", str(files.configuration)))
+        command = ("doctor", "--all", "--config", str(files.configuration))
+        status = await trio.to_thread.run_sync(main, command)
         nursery.cancel_scope.cancel()
     printed = capsys.readouterr().out
     assert status == EXIT_FAILED

@@ -9,7 +9,7 @@ from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.daemon.doctor.comparison import compare
 from gossipsa.daemon.doctor.mesh_diagnosis import Diagnosis, MeshReports, diagnose_mesh
 from gossipsa.findings import OF_GATEWAY, Check, ConnectionDigest, Examination, not_checked, problem
-from gossipsa.status import ClientStatus, DriftStatus, GatewayStatus, Rehearsal
+from gossipsa.status import ClientStatus, DriftStatus, DrillResult, GatewayStatus, Rehearsal
 from tests.daemon.doctor.test_mesh_checks import ALIVE, DIGEST, SALES, STATUS
 
 HERE = Examination(findings=(), digest=replace(DIGEST, takes=()), checked=OF_GATEWAY)
@@ -39,6 +39,20 @@ def test_correct_mesh_passes_but_its_firewall_is_never_called_fine() -> None:
     assert diagnosis.healthy == (*OF_GATEWAY, Check.MESH, Check.CLIENTS)
 
 
+def test_healthy_mesh_takes_a_few_lines_and_passed_drills_need_no_advice() -> None:
+    drill = DrillResult(owner="a", standby="b", outcome="works")
+    diagnosis = diagnosed(status=replace(STATUS, drift=DriftStatus(compared=("b",)), drills=(drill,)))
+    assert list(render(diagnosis))[1:] == [
+        "",
+        "15 checks passed on a, b.",
+        "Not checked, or only in part: firewall.",
+        "1 of 1 drill passed.",
+        "`gossipsa doctor --all` has the details.",
+    ]
+    assert "gossipsa verify" not in "".join(render(diagnosis, with_details=True))
+    assert "gossipsa verify" in "".join(render(diagnosed()))
+
+
 def test_secrets_that_were_not_compared_are_fine_only_here() -> None:
     gap = not_checked(Check.SECRETS, reason="hidden", gateway="b")
     for drift in (None, DriftStatus(compared=("b",), not_compared=(gap,))):
@@ -50,7 +64,8 @@ def test_check_that_another_gateway_skipped_is_fine_only_here() -> None:
     gap = not_checked(Check.CLOCK, reason="adjtimex was refused")
     diagnosis = diagnosed(replace(THERE, checked=tuple({*OF_GATEWAY} - {Check.CLOCK}), not_checked=(gap,)))
     assert Check.CLOCK in {*diagnosis.healthy_here} - {*diagnosis.healthy}
-    assert "clock on b: adjtimex was refused" in render(diagnosis)
+    assert "clock on b: adjtimex was refused" in render(diagnosis, with_details=True)
+    assert "\nNot checked, or only in part: clock, " in "\n".join(render(diagnosis))
 
 
 def test_checks_that_a_gateway_does_not_list_count_as_not_run() -> None:

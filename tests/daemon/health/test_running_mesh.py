@@ -217,7 +217,7 @@ async def test_address_without_a_live_holder_is_critical_once_it_is_silent(gatew
         nursery.cancel_scope.cancel()
 
 
-async def test_gateway_is_ready_in_a_degraded_mesh_but_not_alone(tmp_path):
+async def test_gateway_is_ready_in_a_degraded_mesh_but_not_alone(tmp_path, capsys):
     async with running_mesh(tmp_path) as running:
         standby = running.hosts[1]
         command = ["status", "--ready", "--config", str(standby.files.configuration)]
@@ -228,6 +228,9 @@ async def test_gateway_is_ready_in_a_degraded_mesh_but_not_alone(tmp_path):
         await running.cut_power(2)
         await until(partial(says, standby, "2 of 3 gateways up"))
         await until(is_ready)
+        ready, rest = capsys.readouterr().out.splitlines()
+        assert ready.startswith(f"Ready: {standby.files.name} runs ")
+        assert "Degraded: 2 of 3 gateways up" in rest
         await running.hosts[0].stop()
         await until(partial(says, standby, "no standby"))
         assert not await is_ready()

@@ -109,7 +109,7 @@ class CloudWithPlugins(CloudVms):
                 [File("south", _RADIUS_FILE, text), Command("south", "systemctl reload gossipsa")]
             )
             time.sleep(2)
-            self._doctor[name] = " ".join(operator.type("north", "gossipsa doctor").stdout.split())
+            self._doctor[name] = " ".join(operator.type("north", "gossipsa doctor --all").stdout.split())
         return {}
 
     def finish(self, operator: Operator, survivors: Sequence[Gateway]) -> dict[str, Any]:

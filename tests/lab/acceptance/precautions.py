@@ -53,7 +53,7 @@ class Precautions(Mesh):
         found["restarted"] = self._judged(owner)
 
     def _judged(self, gateway: Gateway) -> dict:
-        doctor = self._operator.type(gateway.name, "gossipsa doctor")
+        doctor = self._operator.type(gateway.name, "gossipsa doctor --all")
         # The verdict itself depends on whether the client is known to follow a redirect.
         stop = self._operator.type(gateway.name, "gossipsa status --safe-to-stop --json")
         return _state(gateway) | {

@@ -51,7 +51,8 @@ def verify_drills(results: Path) -> dict[str, Any]:
         found["kernels"]["faulty"] = _kernels_after_expiry(found["kernels"]["before"])
         found["faulty status"] = _status(lab)
         for command in ("status", "rehearse", "doctor", "metrics"):
-            done = lab.nodes["a"].command(command, timeout_s=_TIMEOUT_S)
+            flags = ["--all"] * (command == "doctor")
+            done = lab.nodes["a"].command(command, *flags, timeout_s=_TIMEOUT_S)
             found[command] = {"text": done.stdout, "exit": done.returncode}
         _set_faults("D")
         found["repaired"] = _verify(lab, "--owner", "a")
