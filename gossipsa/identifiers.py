@@ -31,6 +31,9 @@ U16 = Annotated[int, Meta(ge=0, lt=1 << 16)]
 U32 = Annotated[int, Meta(ge=0, lt=1 << 32)]
 U64 = Annotated[int, Meta(ge=0)]
 """Needs no upper bound, because MessagePack has no larger integers."""
+UNIX_MS_MAX = 1 << 42
+"""In the year 2109."""
+UnixMs = Annotated[int, Meta(ge=0, le=UNIX_MS_MAX)]
 
 if TYPE_CHECKING:
     IpAddress = IPv4Address | IPv6Address

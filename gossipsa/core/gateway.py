@@ -64,6 +64,7 @@ class Gateway:
         boot: the instance ID: 16 random bytes, new at every start.
         random: a seeded generator for choices such as probe order and jitter.
         entropy: returns the given number of unpredictable bytes, for keys, nonces and cookies.
+        unix_ms: returns the date, or 0 for none. It only labels new sessions.
         remembered: members' endpoints, as the previous instance saved them with `RememberMembers`.
         called_owners: the owners whose clients the previous instance redirected, as it saved them with
             `RememberCalledOwners`.
@@ -86,6 +87,7 @@ class Gateway:
         boot: BootId,
         random: Random,
         entropy: Callable[[int], bytes],
+        unix_ms: Callable[[], int] = int,
         remembered: tuple[Endpoint, ...] = (),
         called_owners: tuple[GatewayInstance, ...] = (),
         driver_facts: DriverFacts | None = None,
@@ -140,6 +142,7 @@ class Gateway:
             outbox=self._outbox,
             random=random,
             entropy=entropy,
+            unix_ms=unix_ms,
             redirected_owners=called_owners,
         )
         store = self._clients.store

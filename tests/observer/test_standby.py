@@ -94,9 +94,9 @@ def test_observer_derives_the_keys_of_the_vectors() -> None:
     assert (sk_d, ours.key, theirs.key) == (VECTORS["sk_d"], VECTORS["sk_er"], VECTORS["sk_ei"])
     assert (outbound.key, inbound.key) == (VECTORS["esp_outbound_key"], VECTORS["esp_inbound_key"])
     assert ike_keys(RECORD.state.ike_sas[0])[0] == VECTORS["first_sk_d"]
-    # The observer does not announce the capabilities for the last three fields, and so omits them.
-    *known, presumed, dates, spoiled = PUT[1][0][0]
-    assert (pack(RECORD), presumed, dates, spoiled) == (pack(known), None, None, [])
+    # The observer does not announce the capabilities for the last four fields, and so omits them.
+    *known, presumed, dates, spoiled, started_ms = PUT[1][0][0]
+    assert (pack(RECORD), presumed, dates, spoiled, started_ms) == (pack(known), None, None, [], 0)
 
 
 def test_observer_produces_the_takeover_of_the_vectors() -> None:
@@ -221,7 +221,7 @@ def test_conflict_rule(point: int | None, keeps: int, asks_to_reclaim: int) -> N
 def test_restarted_owner_gets_its_record_and_may_release_it() -> None:
     b = Standby()
     b.roles.hear_message("a", boot("d"), [Message.RECALL_RECORDS, 0], 0.0)
-    *known, _presumed, _dates, _spoiled = PUT[1][0][0]
+    *known, _presumed, _dates, _spoiled, _started_ms = PUT[1][0][0]
     assert b.last(Message.RETURN_RECORDS)[1:] == [[known], True, 256]
     b.roles.hear_message("a", boot("d"), unpack(pack([Message.RELEASE_RECORDS, [RECORD.version]])), 0.0)
     b.run(0.1)

@@ -45,6 +45,7 @@ class Clients:
         outbox: Outbox,
         random: Random,
         entropy: Callable[[int], bytes],
+        unix_ms: Callable[[], int],
         redirected_owners: tuple[GatewayInstance, ...],
     ) -> None:
         self.final_releases = 0
@@ -58,12 +59,14 @@ class Clients:
             outbox=outbox,
             random=random,
             entropy=entropy,
+            unix_ms=unix_ms,
             redirected_owners=redirected_owners,
         )
         self._scheduler = schedule_parts(parts)
         self._inputs = InputRouter(parts)
         self._is_draining = False
         self.store = parts.store
+        self.ended = parts.ended
         self.replicator = parts.replicator
         self.service_addresses = parts.service_addresses
         self.uplink = parts.uplink

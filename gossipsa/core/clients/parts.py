@@ -100,13 +100,16 @@ class Parts:
         outbox: Outbox,
         random: Random,
         entropy: Callable[[int], bytes],
+        unix_ms: Callable[[], int],
         redirected_owners: tuple[GatewayInstance, ...],
     ) -> None:
         self.members = peers
         notifications = self.notifications = NotificationRouter(self)
         ledger = self.ledger = LaneLedger(notifications)
         store = self.store = RecordStore(ledger, notifications)
-        replicator = self.replicator = Replicator(me=me, settings=settings.replication, ledger=ledger)
+        replicator = self.replicator = Replicator(
+            me=me, settings=settings.replication, ledger=ledger, unix_ms=unix_ms
+        )
         self.outbox = outbox
         self.has_joined = False
         """True once this gateway has learned all members of the mesh."""

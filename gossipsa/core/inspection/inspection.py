@@ -19,6 +19,7 @@ from gossipsa.core.mesh.mesh_port import MeshPort
 from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.model.address_messages import HoldReason
 from gossipsa.core.model.effects import Report
+from gossipsa.core.model.ends import SessionEnd
 from gossipsa.core.model.ike_daemon import Unreported
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.members import is_running
@@ -292,6 +293,18 @@ class Inspection:
                 observer(copy)
 
         self._store.on_drop = on_drop
+
+    def watch_copies(self, observer: Callable[[ClientId, ClientRecord | None], None]) -> None:
+        """Call `observer` during a run with each new version of a copy, and with None for a dropped one."""
+        self._store.on_change = observer
+
+    def packed_copy(self, client: ClientId) -> PackedRecord | None:
+        """Return the copy of another gateway's client. It contains key material."""
+        return self._store.peek(client)
+
+    def end_of(self, client: ClientId) -> SessionEnd | None:
+        """Return what this gateway has heard or decided about the end of a session."""
+        return self._clients.ended.get(client)
 
     def note(self, report: Report, *, now_ns: int) -> None:
         """Record an event in the history."""

@@ -21,6 +21,7 @@ from gossipsa.identifiers import (
     IpAddress,
     SentClient,
     SentName,
+    UnixMs,
 )
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ipsec.lanes import SHARED_FIRST
@@ -106,6 +107,8 @@ class ClientRecord(Value, frozen=True):
     """When the SAs were negotiated."""
     spoiled: Annotated[tuple[U32, ...], Meta(max_length=CHILDREN_MAX)] = ()
     """Outbound SPIs under which nothing may be sent: the key has expired, or its counter was set back."""
+    started_ms: UnixMs = 0
+    """When the client logged in, by its first owner's clock; 0 if unknown. No decision depends on it."""
 
     def attachment(self, name: str) -> bytes | None:
         """Return the value of an attachment, or None if the client has none of that name."""

@@ -6,7 +6,7 @@ accepts only once. A record's shard determines its replicas.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Set
+from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 
 import msgspec
 
@@ -71,6 +71,7 @@ class Replicator:
     """Holds all records that this gateway owns. It does no IO: `flush` returns the messages to send.
 
     Args:
+        unix_ms: returns the date for `ClientRecord.started_ms`.
 
     Attributes:
         index: lookup of owned clients by SPI, address and peer.
@@ -84,8 +85,10 @@ class Replicator:
         me: GatewayInstance,
         settings: ReplicationSettings,
         ledger: LaneLedger,
+        unix_ms: Callable[[], int] = int,
     ) -> None:
         self._me = me
+        self._unix_ms = unix_ms
         self._first_epoch = Epoch(1, me.boot)
         self._settings = settings
         self._ledger = ledger
@@ -226,6 +229,9 @@ class Replicator:
 
     def create(self, client: ClientId, state: ClientState, *, home: GatewayName | None = None) -> OwnedRecord:
         """Create the record of a client that connected to our IKE daemon, with epoch 1 and all lanes."""
+        # A new client is reported before any request is sent to it, so a nonzero ID marks an older IKE_SA. So
+        # does a CHILD_SA with unknown keys.
+        is_adopted = state.ike_sa.message_id_initiator or state.discrepancy
         record = ClientRecord(
             client=client,
             owner=self._me.gateway,
@@ -235,11 +241,8 @@ class Replicator:
             keys=(),
             replicas=self.replicas_of(client),
             home=home or self._me.gateway,
-            # A new client is reported before any request is sent to it, so a nonzero ID marks an older
-            # IKE_SA. So does a CHILD_SA with unknown keys.
-            adopted_ike_sa=state.ike_sa.spis
-            if state.ike_sa.message_id_initiator or state.discrepancy
-            else None,
+            adopted_ike_sa=state.ike_sa.spis if is_adopted else None,
+            started_ms=0 if is_adopted or state.ike_sa.old_sk_d else self._unix_ms(),
         )
         return self.own(self._with_keys(record, state, self._me))
 

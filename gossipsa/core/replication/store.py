@@ -59,6 +59,8 @@ class RecordStore:
         """By the responder SPI of the current IKE_SA, which is enough to identify it."""
         self.on_drop: Callable[[PackedRecord], None] | None = None
         """Observes the records that `drop` removes."""
+        self.on_change: Callable[[ClientId, ClientRecord | None], None] = lambda client, record: None
+        """Observes each version that `put` stores, and with None each client that `drop` removes."""
 
     def __len__(self) -> int:
         return len(self._records)
@@ -219,6 +221,7 @@ class RecordStore:
                     (record.client, key.outbound_spi, key.creator), grant.lanes, ceiling=key.ceiling
                 )
         packed = self._packer.pack(record)
+        self.on_change(record.client, record)
         if stored is None or before is None:
             self._note_activity(packed)
             self._link(record.client, packed)
@@ -290,6 +293,7 @@ class RecordStore:
         if copy is None or copy.epoch > epoch:
             return False
         self._unlink(client)
+        self.on_change(client, None)
         if self.on_drop is not None:
             self.on_drop(copy)
         heirs = (copy.owner, *(replica.gateway for replica in copy.replicas))

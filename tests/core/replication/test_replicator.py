@@ -226,6 +226,13 @@ def test_whom_a_client_obeyed_is_not_known_if_it_was_there_before_its_record() -
     assert owned.record.last_confirmed == SentRequest(spis=found.state.ike_sa.spis, message_id=8)
 
 
+def test_only_a_client_that_has_just_logged_in_gets_a_start_time() -> None:
+    random = Random(1)
+    owner = Replicator(me=OWNER, settings=SETTINGS, ledger=LaneLedger(UNOBSERVED), unix_ms=lambda: 7)
+    states = make_client_state(random), make_client_state(random, message_id_initiator=3)
+    assert [owner.create(client_id(n), each).record.started_ms for n, each in enumerate(states)] == [7, 0]
+
+
 def test_nothing_is_sent_twice_without_need() -> None:
     mesh = Mesh()
     mesh.owner.place(everywhere(B, C), alive=(B, C))
