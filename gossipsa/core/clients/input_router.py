@@ -1,12 +1,12 @@
 """Routes inputs about clients, from the IKE daemon, the kernel and the operator, to the parts of the core."""
 
 from gossipsa.core.clients.parts import Parts
-from gossipsa.core.failover.ends.ended_sessions import ORDERED
 from gossipsa.core.failover.keys.numbers import ceilings_after_takeover
 from gossipsa.core.failover.ownership.conflict import note_rekey
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import SendIke
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.inputs import (
@@ -30,9 +30,7 @@ from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ipsec.security_association import IkeSpis
 
-_DELETED = "closed by the client or by charon, whose log has the reason"
 _OF_A_SHUTDOWN = (inputs.Deletion.FORCED, inputs.Deletion.TIMEOUT)
-_STOPPED = "closed while strongSwan was being stopped; it had not moved"
 
 
 class InputRouter:
@@ -59,7 +57,7 @@ class InputRouter:
                 parts.ended_sessions.delete_was_begun(spis)
                 parts.stalled_deletions.delete_was_begun(parts.replicator.index.with_ike_sa(spis))
             case EndsOrdered():
-                parts.ended_sessions.order(event.clients)
+                parts.ended_sessions.order(event.clients, EndReason.DISCONNECT)
             case EndsRestored():
                 parts.ended_sessions.restore(event.ends)
             case inputs.AttachmentGiven():
@@ -301,7 +299,7 @@ class InputRouter:
             if client not in parts.replicator:
                 return
         parts.ownership_changes.deleted(client)
-        why = ORDERED if parts.ended_sessions.is_terminating(client) else _DELETED
+        reason = parts.ended_sessions.reason_of(client, event.how, is_stopping=is_stopping)
         parts.ended_sessions.deleted(
             client,
             event.how,
@@ -310,7 +308,7 @@ class InputRouter:
             is_premature=event.is_premature,
             now_ns=now_ns,
         )
-        parts.own_clients.deleted(client, _STOPPED if is_stopping else why)
+        parts.own_clients.deleted(client, reason)
         parts.imports.removed(client)
 
     def settle_stalled_deletions(self, *, now_ns: int) -> None:

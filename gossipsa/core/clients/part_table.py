@@ -16,6 +16,7 @@ from gossipsa.core.model.effects import (
     RekeyUnknownChildren,
     RestoreClient,
 )
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.identifiers import ClientId, GatewayInstance
 
 _REKEYS = (RekeyChild, RekeyIkeSa, RekeyUnknownChildren, ExpireChild)
@@ -319,7 +320,7 @@ def _tell_to_reconnect(p: Parts, *, now_ns: int) -> None:
         if p.imports.is_failing(context):
             p.imports.removed(context.client)
             p.ownership_changes.deleted(context.client)
-            p.own_clients.deleted(context.client, "charon could not import it; it was told to reconnect")
+            p.own_clients.deleted(context.client, EndReason.NOT_IMPORTED)
 
 
 def _drop_decoded_copies(p: Parts) -> None:

@@ -7,6 +7,7 @@ from enum import Enum
 
 import msgspec
 
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.ends import SessionEnd
 from gossipsa.core.model.flows import Flow
 from gossipsa.core.model.questions import Question
@@ -533,3 +534,5 @@ class Report(Effect, frozen=True):
     client: ClientId | None = None
     detail: str = ""
     count: int = 1
+    reason: EndReason | None = None
+    """Set if the event reports the end of a session."""

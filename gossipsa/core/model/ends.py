@@ -5,6 +5,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import ListLength
@@ -33,14 +34,7 @@ class SessionEnd(Value, frozen=True):
     kind: EndKind
     last: Ownership | None = None
     """The ownership in which the session ended; nil for `ORDERED`."""
-
-    def as_sent(self) -> SessionEnd:
-        """Return the end for other gateways.
-
-        An order keeps the ownership only where it has replaced another end, to announce that to versions up
-        to 0.5.0.
-        """
-        return SessionEnd(self.client, self.kind) if self.kind is EndKind.ORDERED else self
+    reason: EndReason = EndReason.UNKNOWN
 
     def covers(self, record: ClientRecord) -> bool:
         """False if the client has confirmed the record's owner since, so that the session lives on."""

@@ -9,9 +9,12 @@ from gossipsa.core.model import replication_messages as replication
 from gossipsa.core.model import ticket_messages as tickets
 from gossipsa.core.model.dates import TellClocks
 from gossipsa.core.model.effects import Effect, Report
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.ends import DelegateDelete, EndSessions
 from gossipsa.core.model.final_states import AskForReleases, TellFinalStates
 from gossipsa.identifiers import ClientId, GatewayName
+
+_DUPLICATE = "a duplicate record; the session continues under its earlier ID"
 
 StateMessage = (
     replication.PutRecords
@@ -93,3 +96,8 @@ class Outbox(msgspec.Struct):
     ) -> None:
         """Emit an event for the operator. `event` is its fixed name."""
         self.effects.append(Report(event=event, gateway=gateway, client=client, detail=detail, count=count))
+
+    def report_gone(self, client: ClientId, reason: EndReason | None) -> None:
+        """Emit the event for the end of an owned client's session, or of a duplicate record of it."""
+        detail = _DUPLICATE if reason is None else reason.text
+        self.effects.append(Report(event="client-gone", client=client, detail=detail, reason=reason))

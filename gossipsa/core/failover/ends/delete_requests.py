@@ -130,6 +130,4 @@ class DeleteRequests(FailoverComponent):
         if end is not None and holder:
             request.is_sending = False
             state = with_endpoints(record.state, local=ike_sa.local, remote=ike_sa.remote)
-            self._outbox.send(
-                holder.gateway, DelegateDelete(end=end.as_sent(), record=replace(record, state=state))
-            )
+            self._outbox.send(holder.gateway, DelegateDelete(end=end, record=replace(record, state=state)))

@@ -20,6 +20,7 @@ from gossipsa.core.failover.state.part import FailoverComponent, FailoverDepende
 from gossipsa.core.failover.state.states import AT_TARGET, State
 from gossipsa.core.failover.takeover.takeovers import Takeovers
 from gossipsa.core.model.effects import RemoveClient, TerminateClient
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.end_table import ENDS_MAX
 from gossipsa.core.model.ends import DatedEnd, DelegateDelete, EndKind, EndSessions, SessionEnd
 from gossipsa.core.model.failover_messages import AcknowledgeOwnership, AnnounceOwnership, Ownership
@@ -31,7 +32,6 @@ from gossipsa.identifiers import ClientId, Epoch, GatewayName
 from gossipsa.ikev2.header import Header
 from gossipsa.ipsec.security_association import IkeSpis
 
-ORDERED = "ended by gossipsa disconnect, or terminated on a former owner"
 _S = 1_000_000_000
 _TERMINATION_NS = 1 * _S
 """How long the IKE daemon gets to end a session itself, with its scripts and its RADIUS accounting."""
@@ -90,18 +90,23 @@ class EndedSessions(FailoverComponent):
         for client in (*self._store.clients(), *self._replicator.clients()):
             self.check(client)
 
-    def order(self, clients: Iterable[ClientId]) -> None:
+    def order(self, clients: Iterable[ClientId], reason: EndReason = EndReason.TERMINATED) -> None:
         for client in clients:
-            self._publish(SessionEnd(client=client, kind=EndKind.ORDERED), self._peers.live())
+            self._publish(SessionEnd(client, EndKind.ORDERED, reason=reason), self._peers.live())
 
-    def abandoned(self, copy: ClientRecord) -> None:
+    def abandoned(self, copy: ClientRecord, reason: EndReason) -> None:
         """End a session without an owner. Any gateway may have been entrusted with its record."""
-        end = SessionEnd(client=copy.client, kind=EndKind.CLOSED, last=Ownership.of(copy))
+        end = SessionEnd(client=copy.client, kind=EndKind.CLOSED, last=Ownership.of(copy), reason=reason)
         self._publish(end, self._peers.live())
 
-    def is_terminating(self, client: ClientId) -> bool:
-        """True if the IKE daemon has been told to end this session."""
-        return client in self._terminating
+    def reason_of(self, client: ClientId, how: Deletion, *, is_stopping: bool) -> EndReason:
+        """Return why the IKE daemon has deleted an owned client."""
+        context = self._contexts.ours(client)
+        if context is not None and context.installed.ending is not None:
+            return context.installed.ending
+        if is_stopping:
+            return EndReason.SHUTDOWN
+        return EndReason.TERMINATED if how is Deletion.PENDING else EndReason.UNKNOWN
 
     def departed(self, record: ClientRecord, now_ns: int, *, is_switchover: bool = False) -> None:
         """Note a former client. Its removal from the IKE daemon can still bring a DELETE to light.
@@ -149,9 +154,8 @@ class EndedSessions(FailoverComponent):
             return
         record = context.record
         kind = self._kind_of(context, how, is_stopping=is_stopping, now_ns=now_ns)
-        end = SessionEnd(
-            client=client, kind=kind, last=None if kind is EndKind.ORDERED else Ownership.of(record)
-        )
+        reason = self.reason_of(client, how, is_stopping=is_stopping)
+        end = SessionEnd(client, kind, None if kind is EndKind.ORDERED else Ownership.of(record), reason)
         self._announce_last(context)
         if context.installed.adopted_ns is not None or record.adopted_ike_sa is not None:
             is_forced = not is_stopping and (how is Deletion.FORCED or is_premature)
@@ -396,7 +400,7 @@ class EndedSessions(FailoverComponent):
     def _send(self, name: GatewayName, ends: list[SessionEnd]) -> None:
         if ends and name != self._me.gateway:
             for some in in_parts(ends):
-                self._outbox.send(name, EndSessions(ends=tuple(each.as_sent() for each in some)))
+                self._outbox.send(name, EndSessions(ends=some))
 
     def _owe_dated(self, name: GatewayName, clients: Iterable[ClientId]) -> None:
         for client in clients:
@@ -450,18 +454,21 @@ class EndedSessions(FailoverComponent):
             self._delete_requests.begin(record, may_be_ahead=end.kind is EndKind.ORDERED, now_ns=now_ns)
         if context is None:
             self._takeovers.drop_copy(client, record.epoch, now_ns=now_ns)
-        elif (last := end.as_sent().last) is None or (
-            end.kind is EndKind.TERMINATED and record.epoch >= last.epoch
+        elif (
+            end.kind is EndKind.ORDERED
+            or (last := end.last) is None
+            or (end.kind is EndKind.TERMINATED and record.epoch >= last.epoch)
         ):
             # mark: ended-session-removed
-            self._terminate(context, is_overdue=is_overdue, now_ns=now_ns)
+            context.installed.ending = end.reason
+            self._terminate(context, end.reason, is_overdue=is_overdue, now_ns=now_ns)
         elif end.kind is EndKind.TERMINATED or record.presumed is not None:
             self._conflicts.give_up(context, Rival(last.owner, last.epoch), is_certain=True, now_ns=now_ns)
         elif record.epoch == last.epoch:
             # The driver has reported the client again.
             self._ends.retract(end)
 
-    def _terminate(self, context: ClientContext, *, is_overdue: bool, now_ns: int) -> None:
+    def _terminate(self, context: ClientContext, reason: EndReason, *, is_overdue: bool, now_ns: int) -> None:
         client = context.client
         can_ask = self._ike_daemon.is_running and not self._contexts.is_lacking(client)
         if context.state is State.ACTIVATING or (can_ask and not is_overdue):
@@ -471,7 +478,7 @@ class EndedSessions(FailoverComponent):
             return
         self._notifications.client_ended(client)
         record = self._contexts.disown(context)
-        self._outbox.report("client-gone", client=client, detail=ORDERED)
+        self._outbox.report_gone(client, reason)
         self._outbox.do(RemoveClient(client=client, epoch=record.epoch, state=record.state))
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
@@ -491,9 +498,7 @@ class EndedSessions(FailoverComponent):
             has_ike_daemon=self._ike_daemon.is_running,
             now_ns=now_ns,
         )
-        for client in crossed:
-            last = known.last if (known := self._ends.get(client)) else None
-            self._publish(SessionEnd(client=client, kind=EndKind.ORDERED, last=last), self._peers.live())
+        self.order(crossed)
         dated = self._terminations.take_newly_dated()
         for each in self._terminations.dated_ends(dated, now_ns):
             self._judge(each, now_ns)

@@ -11,6 +11,7 @@ from gossipsa.core.failover.state.client_contexts import Due
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.failover.takeover.takeovers import Takeovers
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import Endpoint
 
@@ -66,7 +67,7 @@ class Reconnections(FailoverComponent):
             self._deadlines.set(Due.REPLACED, takeover, now_ns + _UNANSWERED_NS)
         else:
             self._outbox.report("client-replaced", client=old.client, gateway=old.owner)
-            self._ends.abandoned(old)
+            self._ends.abandoned(old, EndReason.REPLACED)
 
 
 def _peer(record: ClientRecord) -> tuple[object, ...]:

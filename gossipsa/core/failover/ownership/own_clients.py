@@ -9,6 +9,7 @@ from gossipsa.core.failover.state.part import FailoverComponent, FailoverDepende
 from gossipsa.core.failover.virtual_ips.address_book import AddressBook
 from gossipsa.core.failover.virtual_ips.route_generations import route_of
 from gossipsa.core.model.effects import CloseWindow, RestoreClient, RouteClient, UnblockClient
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.failover_messages import Claim, CloseWindows
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import ClientState, SaCounters
@@ -110,13 +111,17 @@ class OwnClients(FailoverComponent):
                 # The previous instance may have left an outbound block, whose selectors are known only now.
                 self._outbox.do(UnblockClient(client=client, state=state))
 
-    def deleted(self, client: ClientId, why: str = "") -> None:
-        """Forget a client whose IKE_SA was deleted by either side, and withdraw its routes."""
+    def deleted(self, client: ClientId, reason: EndReason | None) -> None:
+        """Forget a client whose IKE_SA was deleted by either side, and withdraw its routes.
+
+        Args:
+            reason: None for a duplicate, whose session continues under another client ID.
+        """
         context = self._contexts.ours(client)
         if context is not None:
             self._unblock(context)
             record = self._contexts.disown(context)
-            self._outbox.report("client-gone", client=client, detail=why)
+            self._outbox.report_gone(client, reason)
             self._outbox.do(RouteClient(client=client, state=record.state, present=False))
 
     def counters_read(self, counters: tuple[SaCounters, ...], *, now_ns: int) -> None:

@@ -32,6 +32,7 @@ from gossipsa.core.failover.takeover.announcer import Announcer
 from gossipsa.core.failover.takeover.installing import Removals
 from gossipsa.core.failover.virtual_ips.route_generations import route_of
 from gossipsa.core.model.effects import AdoptClients, RemoveClient
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.failover_messages import (
     AnnounceOwnership,
     AnswerOffers,
@@ -225,7 +226,7 @@ class Adoption(FailoverComponent):
             if record is None:
                 if not is_present:
                     # The client was adopted early by `found`, and has disappeared since.
-                    self._own_clients.deleted(client, GONE_AT_START)
+                    self._own_clients.deleted(client, EndReason.UNKNOWN)
                 continue
             if self._is_owned(record) or (not is_present and self._discard_if_moot(record)):
                 continue
@@ -458,9 +459,7 @@ class Adoption(FailoverComponent):
             known = context.record
             # mark: adopted-client-deduplicated
             if record.state.shares_ike_sa(known.state):
-                self._own_clients.deleted(
-                    known.client, "a duplicate record; the session continues under its earlier ID"
-                )
+                self._own_clients.deleted(known.client, None)
                 keys = {key.outbound_spi: key for key in (*known.keys, *record.keys)}
                 record = msgspec.structs.replace(record, state=known.state, keys=tuple(keys.values()))
                 record = record.with_counters(())

@@ -20,6 +20,7 @@ from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.failover.state.move import Move, Rival
 from gossipsa.core.failover.state.redirect import Redirect
 from gossipsa.core.failover.state.states import IN_MOVE, IN_TAKEOVER, Event, State
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.core.replication.owned_record import OwnedRecord
@@ -198,6 +199,8 @@ class Installed(msgspec.Struct, gc=False):
     raising: dict[int, tuple[NumberRange, int]] | None = None
     """By outbound SPI: the range that the kernel gets once the replicas acknowledge the raised ceiling, and
     the time at which it gets the range without their acknowledgement."""
+    ending: EndReason | None = None
+    """Why gossipsa has told the IKE daemon to end the session."""
 
     # After the ownership has ended.
     successor: Rival | None = None
@@ -238,7 +241,7 @@ class Installed(msgspec.Struct, gc=False):
         del self.raising[outbound_spi]
 
     def end_ownership(self) -> None:
-        self.adopted_ns = self.raising = None
+        self.adopted_ns = self.raising = self.ending = None
         self.is_lost, self.owes_child, self.unusable = False, False, frozenset()
         self.activated()
 

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.model.effects import RememberEnds, RemoveClient, Report, TerminateClient
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.ends import DatedEnd, EndKind, EndSessions, SessionEnd
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.inputs import Deletion
@@ -38,8 +39,8 @@ def gateway():
     return gateway
 
 
-def end_of(kind, last=None, client=CLIENT):
-    return SessionEnd(client, kind, None if kind is ORDERED else Ownership.of(last or record_of()))
+def end_of(kind, last=None, client=CLIENT, reason=EndReason.UNKNOWN):
+    return SessionEnd(client, kind, None if kind is ORDERED else Ownership.of(last or record_of()), reason)
 
 
 def hear(gateway, end):
@@ -95,7 +96,9 @@ def arrange(gateway, situation):
     ],
 )
 def test_end_is_stored_and_announced_as_far_as_it_is_certain(gateway, how, situation, kind):
-    end = end_of(kind, arrange(gateway, situation).record)
+    reason = EndReason.TERMINATED if how is Deletion.PENDING else EndReason.UNKNOWN
+    reason = EndReason.SHUTDOWN if "stopping" in situation else reason
+    end = end_of(kind, arrange(gateway, situation).record, reason=reason)
     assert delete(gateway, how, is_stopping="stopping" in situation) == end
     assert gateway.done(RememberEnds) == [RememberEnds(ends=(end,))]
     assert gateway.sent(EndSessions) == dict.fromkeys(
@@ -239,7 +242,7 @@ def test_stored_ends_apply_to_the_records_that_came_first():
     assert gateway.outbox.effects == [TerminateClient(client=CLIENT)]
     assert OTHER not in gateway.store
     delete(gateway, Deletion.FORCED)
-    assert not gateway.ended_sessions.is_terminating(CLIENT)
+    assert gateway.ended_sessions.next_deadline_ns(now_ns=0) is None
 
 
 @pytest.mark.parametrize("obstacle", ["no answer", "no charon", "not imported"])
