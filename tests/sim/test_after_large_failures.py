@@ -9,6 +9,7 @@ from sim.addresses.service_cluster import ServiceCluster
 from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
 from sim.faults.injector import Faults
 from sim.world.cluster import Cluster, ClusterSettings
+from sim.world.network import Weather
 
 CLIENTS = 120
 
@@ -46,6 +47,15 @@ def test_only_a_written_interval_slows_the_rekeys_down(is_written):
     run_until(cluster, "client-rekeyed")
     took_s = run_until(cluster, "client-rekeyed", 80)
     assert took_s > 3.5 if is_written else took_s < 1.5
+
+
+def test_round_trips_do_not_limit_the_pace_of_rekeys():
+    cluster, _ = failed(clients=250, rekey_delay_ns=8 * SECOND_NS)
+    run_until(cluster, "client-imported", 250)
+    Faults(cluster).weather(Weather(lateness=1, late_ns=80 * MILLISECOND_NS))
+    run_until(cluster, "client-rekeyed")
+    first_s = run_until(cluster, "client-rekeyed", 100)
+    assert run_until(cluster, "client-rekeyed", 200) < 0.7 * first_s
 
 
 def test_rekeys_that_do_not_finish_are_not_requested_faster():

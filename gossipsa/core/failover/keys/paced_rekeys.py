@@ -1,7 +1,7 @@
 """Requests the rekeys after a takeover (rule R8), at a limited pace. kept_keys.py says what they are for.
 
 Packets can be replayed until the rekey. So unless the operator has set the pace, a long queue is limited by
-the number of unfinished rekeys instead. It then moves as fast as charon, this daemon and the replicas can.
+the number of unfinished rekeys instead (rekey_window.py).
 
 A client may refuse the rekey. charon does not report that. It retries every 6 to 15 s until the CHILD_SA is
 gone, once for each request that it got, and has no command to stop. So a client that is known to refuse is
@@ -12,6 +12,7 @@ Such a key lives on shared lanes (lane_sharing.py). If it has no numbers left, i
 from collections import deque
 
 from gossipsa.core.failover.keys.kept_keys import KeptKeys
+from gossipsa.core.failover.keys.rekey_window import POLL_NS, WINDOW_MIN, RekeyWindow
 from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.contact import WAKING_NS
@@ -27,11 +28,7 @@ REKEY_REQUESTS_MAX = 3
 REKEY_OVERDUE_NS = 60_000_000_000
 _AT_ONCE = 16
 """Rekeys that are requested together share the runs of the core, and the frames to the replicas."""
-_UNFINISHED_MAX = 32
-"""The clients' own requests wait behind these. Each counts for at most as many intervals, so silent clients
-leave the configured pace."""
 _DEFAULT_INTERVAL_NS = TakeoverSettings().rekey_interval_ns
-_POLL_NS = 20_000_000
 _BEHIND_NS = 1_000_000_000
 
 
@@ -45,8 +42,7 @@ class PacedRekeys(FailoverComponent):
         self._waiting: Timers[ClientId] = Timers()
         self._rekeying = Rekeying(shared)
         self._next_ns = 0
-        self._unfinished: dict[ClientId, tuple[int, set[int]]] = {}
-        """Until when each rekey counts, and the outbound SPIs that its client had before."""
+        self._window = RekeyWindow(shared)
         self._requested: deque[tuple[int, ClientId, int]] = deque()
         """Each key's first request, oldest first: when it is overdue, the client, and the outbound SPI."""
         self._hurried: Timers[ClientId] = Timers()
@@ -57,10 +53,11 @@ class PacedRekeys(FailoverComponent):
         settings = self._settings
         return not settings.has_rekey_interval and settings.rekey_interval_ns == _DEFAULT_INTERVAL_NS
 
-    def wants_more(self, now_ns: int) -> bool:
-        """True if further clients would be rekeyed without delay."""
+    def speed(self, now_ns: int) -> float:
+        """Return the window as a multiple of its minimum; 0 if further clients would have to wait."""
         due_ns = self._hurried.next_deadline_ns()
-        return self._may_speed_up and (due_ns is None or now_ns < due_ns + _BEHIND_NS)
+        keeps_up = self._may_speed_up and (due_ns is None or now_ns < due_ns + _BEHIND_NS)
+        return self._window.size(now_ns) / WINDOW_MIN if keeps_up else 0
 
     def schedule(self, client: ClientId, *, now_ns: int) -> None:
         if self._settings.rekey_after_takeover and client not in self._waiting:
@@ -115,7 +112,7 @@ class PacedRekeys(FailoverComponent):
         for queue in self._open_queues():
             if now_ns < self._next_ns:
                 return
-            if self._may_speed_up and len(queue) > _UNFINISHED_MAX:
+            if self._may_speed_up and len(queue) > WINDOW_MIN:
                 self._fill_window(queue, now_ns)
                 continue
             due = queue.pop_due(now_ns, at_most=min(_AT_ONCE, 1 + len(queue) // _AT_ONCE))
@@ -123,26 +120,12 @@ class PacedRekeys(FailoverComponent):
             self._next_ns = now_ns + sent * self._settings.rekey_interval_ns
 
     def _fill_window(self, queue: Timers[ClientId], now_ns: int) -> None:
-        self._unfinished = {
-            client: (until_ns, spis)
-            for client, (until_ns, spis) in self._unfinished.items()
-            if now_ns < until_ns and self._is_unfinished(client, spis)
-        }
-        if len(self._unfinished) > _UNFINISHED_MAX - _AT_ONCE:
-            self._next_ns = now_ns + _POLL_NS
+        if self._window.room(now_ns) < _AT_ONCE:
+            self._next_ns = now_ns + POLL_NS
             return
-        until_ns = now_ns + _UNFINISHED_MAX * self._settings.rekey_interval_ns
         for context in filter(None, map(self._contexts.ours, queue.pop_due(now_ns, at_most=_AT_ONCE))):
             if self._rekey_if_needed(context, now_ns):
-                self._unfinished[context.client] = until_ns, {it.outbound_spi for it in context.record.keys}
-
-    def _is_unfinished(self, client: ClientId, spis_before: set[int]) -> bool:
-        """True until the replicas have the new key. Without it, a second failure would cost the traffic."""
-        context = self._contexts.ours(client)
-        if context is None or refuses_child_rekeys(context.ike_sa):
-            return False
-        has_new_key = any(key.outbound_spi not in spis_before for key in context.record.keys)
-        return not has_new_key or len(context.owned.with_whole_state()) < len(context.owned.copies)
+                self._window.add(context, now_ns)
 
     def _rekey_if_needed(self, context: ClientContext, now_ns: int) -> bool:
         """Return True if the client counts towards the pace."""

@@ -19,7 +19,7 @@ from gossipsa.identifiers import ClientId
 _AT_ONCE, _INTERVAL_NS = 16, 250_000_000
 """About three times the default pace of the rekeys that follow."""
 _QUICK_INTERVAL_NS = 80_000_000
-"""While the rekeys keep up with the confirmations."""
+"""While the rekeys keep up with the confirmations. It shrinks as their window grows."""
 _IMPORTING_NS = 1_000_000_000
 """The driver has announced its imports this long after the last commit."""
 
@@ -52,7 +52,8 @@ class Confirmations(FailoverComponent):
     def tick(self, *, now_ns: int) -> None:
         if now_ns < self._due_ns:
             return
-        interval_ns = _QUICK_INTERVAL_NS if self._rekeys.wants_more(now_ns) else _INTERVAL_NS
+        speed = self._rekeys.speed(now_ns)
+        interval_ns = int(_QUICK_INTERVAL_NS / speed) if speed else _INTERVAL_NS
         for _ in range(min(_AT_ONCE, len(self._heard) + len(self._silent))):
             self._due_ns, is_heard = now_ns + interval_ns, bool(self._heard)
             context = self._contexts.ours((self._heard or self._silent).popitem(last=False)[0])
