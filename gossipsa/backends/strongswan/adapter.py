@@ -569,9 +569,7 @@ class Charon:
 
     def forget_child(self, client: ClientId, child: ChildSa) -> None:
         """Report a rekeyed CHILD_SA as gone. charon does so only after `charon.delete_rekeyed_delay`."""
-        if (spis := self._table.ike_sa_of(client)) is not None:
-            for event in self._table.child_gone(spis, child.inbound_spi):
-                self._follower.outbox.put(event)
+        self._follower.requests.forget_child(client, child.inbound_spi)
 
     async def rekey_unknown_children(self, client: ClientId) -> None:
         """Ask charon to rekey the client's CHILD_SAs that the table lacks. Raises IkeDaemonError.

@@ -46,6 +46,8 @@ class _Request:
     sent_s: float
     is_deleting: bool = False
     is_uninterruptible: bool = False
+    replaced: frozenset[int] = frozenset()
+    """The inbound SPIs of the replaced CHILD_SAs that stay in the record until the response."""
     is_timed: bool = False
     """True if `sent_s` is within `_READ_S` of the first transmission."""
 
@@ -85,6 +87,22 @@ class OpenRequests:
                 self._early[client] = (spis, header.message_id)
             elif not request.is_deleting:
                 del self._open[client]
+                self._forget_children(spis, request.replaced)
+
+    def forget_child(self, client: ClientId, inbound_spi: int) -> None:
+        """Report a replaced CHILD_SA as gone, once the client has answered the DELETE that ends the rekey.
+
+        Until it gets that DELETE, a client may still send with the replaced CHILD_SA.
+        """
+        if (request := self._open.get(client)) is not None:
+            request.replaced |= {inbound_spi}
+        elif (spis := self._table.ike_sa_of(client)) is not None:
+            self._forget_children(spis, (inbound_spi,))
+
+    def _forget_children(self, spis: IkeSpis, inbound_spis: Iterable[int]) -> None:
+        for inbound_spi in inbound_spis:
+            for event in self._table.child_gone(spis, inbound_spi):
+                self._follower.outbox.put(event)
 
     def listed(self, client: ClientId, sa: ListedIkeSa, *, message_id: int) -> None:
         """Find the requests from before this instance, and the deletions that an earlier version aborted."""
