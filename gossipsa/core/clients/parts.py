@@ -100,7 +100,7 @@ class Parts:
         outbox: Outbox,
         random: Random,
         entropy: Callable[[int], bytes],
-        unix_ms: Callable[[], int],
+        unix_ms: Callable[[], int] = int,
         redirected_owners: tuple[GatewayInstance, ...],
     ) -> None:
         self.members = peers

@@ -295,8 +295,8 @@ class Inspection:
         self._store.on_drop = on_drop
 
     def watch_copies(self, observer: Callable[[ClientId, ClientRecord | None], None]) -> None:
-        """Call `observer` during a run with each new version of a copy, and with None for a dropped one."""
-        self._store.on_change = observer
+        """Call `observer` during a run with each new version of a copy, and with None before a drop."""
+        self._store.watchers.append(observer)
 
     def packed_copy(self, client: ClientId) -> PackedRecord | None:
         """Return the copy of another gateway's client. It contains key material."""

@@ -12,6 +12,7 @@ from gossipsa.core.model.ends import SessionEnd
 from gossipsa.core.model.flows import Flow
 from gossipsa.core.model.questions import Question
 from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.session_facts import SessionFacts
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress, IpNetwork
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis, SaCounters
 
@@ -536,3 +537,5 @@ class Report(Effect, frozen=True):
     count: int = 1
     reason: EndReason | None = None
     """Set if the event reports the end of a session."""
+    session: SessionFacts | None = None
+    """Set if the event reports the beginning or the end of a session."""

@@ -12,6 +12,8 @@ from gossipsa.core.model.effects import Effect, Report
 from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.ends import DelegateDelete, EndSessions
 from gossipsa.core.model.final_states import AskForReleases, TellFinalStates
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.session_facts import SessionFacts
 from gossipsa.identifiers import ClientId, GatewayName
 
 _DUPLICATE = "a duplicate record; the session continues under its earlier ID"
@@ -97,7 +99,12 @@ class Outbox(msgspec.Struct):
         """Emit an event for the operator. `event` is its fixed name."""
         self.effects.append(Report(event=event, gateway=gateway, client=client, detail=detail, count=count))
 
-    def report_gone(self, client: ClientId, reason: EndReason | None) -> None:
+    def report_connected(self, record: ClientRecord) -> None:
+        self.do(Report(event="client-connected", client=record.client, session=SessionFacts.of(record)))
+
+    def report_gone(self, record: ClientRecord, reason: EndReason | None) -> None:
         """Emit the event for the end of an owned client's session, or of a duplicate record of it."""
-        detail = _DUPLICATE if reason is None else reason.text
-        self.effects.append(Report(event="client-gone", client=client, detail=detail, reason=reason))
+        detail, facts = _DUPLICATE if reason is None else reason.text, SessionFacts.of(record)
+        self.do(
+            Report(event="client-gone", client=record.client, detail=detail, reason=reason, session=facts)
+        )

@@ -59,8 +59,8 @@ class RecordStore:
         """By the responder SPI of the current IKE_SA, which is enough to identify it."""
         self.on_drop: Callable[[PackedRecord], None] | None = None
         """Observes the records that `drop` removes."""
-        self.on_change: Callable[[ClientId, ClientRecord | None], None] = lambda client, record: None
-        """Observes each version that `put` stores, and with None each client that `drop` removes."""
+        self.watchers: list[Callable[[ClientId, ClientRecord | None], None]] = []
+        """They see each version that `put` stores, and with None each copy that `drop` is about to remove."""
 
     def __len__(self) -> int:
         return len(self._records)
@@ -221,7 +221,8 @@ class RecordStore:
                     (record.client, key.outbound_spi, key.creator), grant.lanes, ceiling=key.ceiling
                 )
         packed = self._packer.pack(record)
-        self.on_change(record.client, record)
+        for watch in self.watchers:
+            watch(record.client, record)
         if stored is None or before is None:
             self._note_activity(packed)
             self._link(record.client, packed)
@@ -292,8 +293,9 @@ class RecordStore:
         copy = self._records.get(client)
         if copy is None or copy.epoch > epoch:
             return False
+        for watch in self.watchers:
+            watch(client, None)
         self._unlink(client)
-        self.on_change(client, None)
         if self.on_drop is not None:
             self.on_drop(copy)
         heirs = (copy.owner, *(replica.gateway for replica in copy.replicas))

@@ -478,7 +478,7 @@ class EndedSessions(FailoverComponent):
             return
         self._notifications.client_ended(client)
         record = self._contexts.disown(context)
-        self._outbox.report_gone(client, reason)
+        self._outbox.report_gone(record, reason)
         self._outbox.do(RemoveClient(client=client, epoch=record.epoch, state=record.state))
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:

@@ -121,7 +121,7 @@ class OwnClients(FailoverComponent):
         if context is not None:
             self._unblock(context)
             record = self._contexts.disown(context)
-            self._outbox.report_gone(client, reason)
+            self._outbox.report_gone(record, reason)
             self._outbox.do(RouteClient(client=client, state=record.state, present=False))
 
     def counters_read(self, counters: tuple[SaCounters, ...], *, now_ns: int) -> None:
@@ -203,7 +203,7 @@ class OwnClients(FailoverComponent):
         if not state.is_bare:
             # A client without known CHILD_SAs may predate this instance, and need not have sent anything.
             self._conflicts.hear(context, now_ns=now_ns)
-        self._outbox.report("client-connected", client=client)
+        self._outbox.report_connected(context.record)
         self._address_book.check(context.record)
         # Add the route before the client's former connection, which has the same address, is removed.
         self._outbox.do(RouteClient(client=client, state=state, present=True))
