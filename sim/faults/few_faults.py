@@ -25,6 +25,9 @@ _SETTINGS = (
     "timers",
 )
 _OF_CLIENTS = ("ask", "burst", "idle", "rebind", "receive", "reconnect", "rekey", "roam", "sleep")
+_STALL_MS = 200
+"""A gateway answers its probes in time despite a shorter stall."""
+_SLOW_MS = 10
 
 
 def is_fault(entry: Fault) -> bool:
@@ -32,11 +35,27 @@ def is_fault(entry: Fault) -> bool:
     return entry.kind not in (*_SETTINGS, *_OF_CLIENTS, *END_KINDS)
 
 
-def count_faults(schedule: Schedule, cluster: Cluster, client: str) -> int:
-    """Count the faults that have struck so far, without those that were aimed at another client.
+def _is_harmless(fault: Fault) -> bool:
+    """Return True for what also happens on a healthy network, and keeps no message from any gateway."""
+    match fault.kind, fault.arguments:
+        case "drift" | "replay", _:
+            return True
+        case "pause" | "suspend" | "stall" | "hang", _:
+            return fault.lasts_ms < _STALL_MS
+        case "jump", (_, forward_ms):
+            return int(forward_ms) < _STALL_MS
+        case "slow", (_, handling_ms):
+            return int(handling_ms) < _SLOW_MS
+        case "weather", words:
+            return not any(word.startswith(("loss=", "late=", "corrupt=")) for word in words)
+    return False
 
-    Slow routers count as one.
-    """
+
+def count_faults(schedule: Schedule, cluster: Cluster, client: str, *, since_ns: int) -> int:
+    """Count the faults that can have harmed a client since `since_ns`. Slow routers count as one."""
+    since_ms, now_ms = (
+        (each - SECOND_NS - WARM_UP_NS) // MILLISECOND_NS for each in (since_ns, cluster.clock.now_ns)
+    )
 
     def has_struck(fault: Fault) -> bool:
         match fault.kind, fault.arguments:
@@ -45,11 +64,14 @@ def count_faults(schedule: Schedule, cluster: Cluster, client: str) -> int:
                 return any(note.text.startswith(text) for note in cluster.trace.notes)
             case "lose", (direction, name, _):
                 return name == client and (direction, name) not in cluster.network.single_losses
-            case "corrupt" | "replay", (name, *_):
+            case "corrupt", (name, *_):
                 return name == client
-        return True
+            case "refuse", (name, *_):
+                return name in cluster.hosts and cluster.hosts[name].has_refused
+            case "converge", _:
+                return True
+        return not _is_harmless(fault) and fault.at_ms + fault.lasts_ms >= since_ms
 
-    now_ms = (cluster.clock.now_ns - SECOND_NS - WARM_UP_NS) // MILLISECOND_NS
     return sum(
         (is_fault(each) or each.kind == "converge") and each.at_ms <= now_ms and has_struck(each)
         for each in schedule.faults

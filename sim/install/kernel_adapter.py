@@ -37,6 +37,7 @@ def ask_kernel[T, R](
     for _ in items:
         if refusals:
             host.kernel.refuse_next(operation, refusals.popleft())
+            host.has_refused = True
     return call(items)
 
 

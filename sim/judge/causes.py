@@ -1,8 +1,8 @@
 """Recognises the causes in docs/internals/known-races.md, from what a run has done to each client.
 
 A cause counts only for the connection that it has struck, and lapses when that recovers. It also needs two
-faults by the time at which it strikes, unless the one fault has kept a message from every gateway that could
-have used it: state in flight, keys from behind a partition, or a request to an unrouted address.
+faults since the client was last protected, unless the one fault has kept a message from every gateway that
+could have used it: state in flight, keys from behind a partition, or a request to an unrouted address.
 """
 
 from collections import defaultdict
@@ -44,6 +44,8 @@ _CLAIMS_NS = 3 * SECOND_NS
 """Other standbys may still be claiming a client this long after its takeover."""
 _TAKEOVER_NS = 2 * SECOND_NS
 """A gateway that has been able to serve a client for this long must answer its requests."""
+_RECOVERED_NS = 3 * SECOND_NS
+"""A client that has been protected for this long has got over all earlier faults."""
 
 
 class Cause(StrEnum):
@@ -114,6 +116,10 @@ class _Case:
     was_routed: bool = False
     """Whether its address was routed at any of those transmissions, and until the next review."""
     is_in_flight: bool = False
+    exposed_ns: int = 0
+    """When it was last seen unprotected."""
+    recovered_ns: int = 0
+    """Faults that ended before this time have left no trace on it."""
     busy_with: dict[int, int] = field(default_factory=dict)
     """By the message ID of a rekey that it has refused: that of its own request, if one was open."""
 
@@ -244,7 +250,9 @@ class Causes:
         return cause if cause is not Cause.UNKNOWN and since_ns == client.served_ns else self.of(client)
 
     def _after_two_faults(self, client: Client, cause: Cause) -> Cause:
-        return cause if count_faults(self._schedule, self._cluster, client.name) > 1 else Cause.UNKNOWN
+        since_ns = self._cases[client].recovered_ns
+        faults = count_faults(self._schedule, self._cluster, client.name, since_ns=since_ns)
+        return cause if faults > 1 else Cause.UNKNOWN
 
     def _strike(self, client: Client, cause: Cause) -> None:
         case = self._cases[client]
@@ -258,6 +266,10 @@ class Causes:
                 continue
             case, own = self._cases[client], cluster.gateway_of(client)
             self._review_facts(client, case, own)
+            if not self._is_protected(client, case, own):
+                case.exposed_ns = cluster.clock.now_ns
+            elif cluster.clock.now_ns - case.exposed_ns > _RECOVERED_NS:
+                case.recovered_ns = cluster.clock.now_ns - _RECOVERED_NS
             if self._can_issue(own, client):
                 case.issuable_ns += SAMPLE_INTERVAL_NS
             has_just_moved = case.moved_ns > 0 and cluster.clock.now_ns - case.moved_ns <= SAMPLE_INTERVAL_NS
@@ -272,6 +284,19 @@ class Causes:
             has_traffic = min(client.received_ns, client.heard_ns) > case.blow_ns + SECOND_NS
             if has_traffic and not client.gave_up and cluster.gateway_side(client) is not None:
                 case.blow = None
+
+    def _is_protected(self, client: Client, case: _Case, own: Host) -> bool:
+        """Return whether a client has traffic at one gateway of a whole mesh, and its state is copied."""
+        cluster, hosts = self._cluster, self._cluster.hosts.values()
+        serving = [each for each in hosts if each.ike_daemon and each.ike_daemon.serves(client.name)]
+        return (
+            serving == [own]
+            and cluster.clock.now_ns - min(client.received_ns, client.heard_ns) < SECOND_NS
+            and not client.session.is_asking
+            and len(cluster.running()) == len(hosts)
+            and all(self._are_linked(own, each) for each in hosts)
+            and all(self._reach.hosts_with(fact) > {own} for fact in case.facts)
+        )
 
     # State that reached no survivor.
 
@@ -300,7 +325,7 @@ class Causes:
                 copies.uncopied_ns = 0
             if fact in served or is_on_its_way or (holders and not copies.is_unknown):
                 copies.loss = None
-            elif copies.uncopied_ns > _REPLICATION_NS:
+            elif copies.uncopied_ns > _REPLICATION_NS or reach.was_discarded(fact):
                 copies.loss = Cause.UNKNOWN
             elif copies.loss is None and (fact in needed or (copies.is_unknown and known is not None)):
                 # The rekey after a takeover must replace a CHILD_SA that was merely not replicated.

@@ -77,6 +77,7 @@ class Reach:
         self._released_ns: dict[tuple[_Holder, Fact], int] = {}
         self._deleting_ns: dict[IkeSession, int] = {}
         self._unnoticed: set[IkeSpis] = set()
+        self._discarded: set[Fact] = set()
         self._cluster: Cluster
 
     def tapped(self) -> AbstractContextManager[None]:
@@ -91,6 +92,7 @@ class Reach:
             (Host, "client_changed", self._note_session),
             (IkeSession, "dismiss", self._note_delete),
             (SimulatedIkeDaemon, "stop", self._note_death),
+            (SimulatedIkeDaemon, "resynchronise", self._note_unknown),
         )
 
     def has_survived(self, fact: Fact) -> bool:
@@ -100,6 +102,10 @@ class Reach:
     def is_end_unnoticed(self, client: Client) -> bool:
         """Return whether the client's gateway died while its DELETE was new and unanswered (limits.md)."""
         return client.session.state.ike_sa.spis in self._unnoticed
+
+    def was_discarded(self, fact: Fact) -> bool:
+        """Return whether a restarted gossipsa had got a CHILD_SA's keys, and yet treated them as unknown."""
+        return fact in self._discarded
 
     def hosts_ever_with(self, fact: Fact) -> set[Host]:
         """Return the hosts that the fact has ever reached."""
@@ -187,6 +193,11 @@ class Reach:
             since_ns = self._deleting_ns.get(known.session)
             if since_ns is not None and self._cluster.clock.now_ns - since_ns <= COUNTER_INTERVAL_NS:
                 self._unnoticed.add(known.state.ike_sa.spis)
+
+    def _note_unknown(self, _: None, daemon: SimulatedIkeDaemon, known: DaemonSession) -> None:
+        for spi in known.untold_spis:
+            if any(host.ike_daemon is daemon for host in self.hosts_with(spi)):
+                self._discarded.add(spi)
 
     def _note_session(self, _: None, host: Host, known: DaemonSession) -> None:
         self.names[known.client.hex()[:8]] = known.name

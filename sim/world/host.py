@@ -174,6 +174,7 @@ class Host:
         self._ike_daemons = 0
         self.refusals: dict[Operation, deque[int]] = {}
         """By operation: the errors with which the kernel will fail gossipsa's next requests."""
+        self.has_refused = False
         self.step_faults = StepFaults()
         self._hangs = 0
         self._awaits_ike_daemon: Process | None = None

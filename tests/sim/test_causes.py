@@ -10,6 +10,7 @@ from gossipsa.core.failover.recovery.recovery_source import RecoverySource
 from gossipsa.core.failover.repair.repairs import Repairs
 from gossipsa.core.failover.repair.unserved_clients import UnservedClients
 from gossipsa.core.failover.state import rekeying
+from gossipsa.core.replication.recovery_requester import RecoveryRequester
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.tickets.issuing import TicketOffice
 from sim.campaigns.rates import BASELINE, compare
@@ -27,6 +28,9 @@ ANDROID_REKEYS = f"{ANDROID}; 500 rekey c1 ike"
 LOST_CHILD = "g2 c1; 0 quirk c1 host; 500 corrupt c1 child; 1500 kill g1 +2000"
 MOVED_BY_TICKET = "g3 c3; 0 tickets 0; 500 suspend g1 +2000"
 REBOOTED = "g2 c1; 0 quirk c1 host; 0 sleep c1 +19000; 500 crash g1 +1200"
+RESTARTED = (
+    "g2 c1; 0 service lan; 0 quirk c1 no-dpd; 0 sleep c1 +12000; 500 kill g1 +1000; 8000 crash g1 +3000"
+)
 SITES = "0 service sites; 0 converge 3000"
 CROSSING = (
     "g4 c4; 0 service sites; 0 quirk c2 nat; 0 quirk c2 android; 2546 divide g1,g2|g3,g4 +19460; "
@@ -125,11 +129,29 @@ def test_known_cause_has_a_description_and_an_example(cause):
         "0 lose to c2 1; 0 corrupt c2 window",
         "0 lose to c1 9; 0 interrupt any restore 1 kill +100",
         "17000 kill g2 +100",
+        "0 drift g2 100; 0 replay c1; 0 weather double=5 +9000",
+        "600 stall g2 +50; 700 jump g2 150; 0 slow g2 2 +9000",
+        "0 refuse g1 add ENOMEM 1",
     ],
 )
 def test_second_fault_must_have_struck_that_client_in_time(no_second_fault):
     text = f"g2 c2; {ANDROID_REKEYS}; 0 oneway c1 g1 ike +9000; {no_second_fault}"
     assert verdict(text) == ("SessionsSurvive", {"c1": Cause.UNKNOWN})
+
+
+def test_fault_that_the_client_has_got_over_is_no_second_fault():
+    text = f"g2 c1; {ANDROID}; 0 kill g2 +100; 6000 oneway c1 g1 ike +9000; 6500 rekey c1 ike"
+    assert verdict(text) == ("SessionsSurvive", {"c1": Cause.UNKNOWN})
+
+
+def test_restarted_owner_uses_its_returned_records():
+    assert verdict(RESTARTED) == (None, {})
+
+
+def test_restarted_owner_that_discards_its_returned_records_has_no_excuse(monkeypatch):
+    finish = RecoveryRequester.finish
+    monkeypatch.setattr(RecoveryRequester, "finish", lambda self: finish(self)[:0])
+    assert verdict(RESTARTED) == ("SessionsSurvive", {"c1": Cause.UNKNOWN})
 
 
 def test_record_that_a_rebooted_owner_has_released_must_be_entrusted_to_it_soon(monkeypatch):

@@ -49,6 +49,12 @@ PLANTED_BUGS = {
         "return self.floor",
         "tests/core/replication/test_lane_ledger.py::test_no_block_is_used_twice",
     ),
+    "returned_records_discarded": PlantedBug(
+        "core/failover/recovery/adoption.py",
+        "self._returned.extend(requester.finish())",
+        "requester.finish()",
+        "tests/sim/test_causes.py::test_restarted_owner_uses_its_returned_records",
+    ),
     "group_goes_on_when_owner_is_back": PlantedBug(
         "core/failover/takeover/serving.py",
         "if facts.has_owner_returned else",
