@@ -2,6 +2,8 @@
 
 import argparse
 import os
+import sys
+import time
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Any
@@ -24,14 +26,16 @@ from gossipsa.daemon.doctor.mesh_diagnosis import (
     diagnose_mesh,
     gap_reasons,
 )
-from gossipsa.daemon.health.summary import assess
+from gossipsa.daemon.features.drills.results import DrillCode
+from gossipsa.daemon.health.summary import State, assess
 from gossipsa.daemon.health.terminal_view import render_health
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.findings import OF_GATEWAY, Check, Examination, NotChecked, named, not_checked, problem
 from gossipsa.plain_text import plain, plural
-from gossipsa.status import GatewayStatus, Happening
+from gossipsa.status import DrillResult, GatewayStatus, Happening
 
 _RECENT_S = 3_600.0
+_FIRST_DRILLS_S = 30
 _NO_DRILLS = "No drill has run: `gossipsa verify TARGET` tests firewalls, NAT and routes with traffic."
 _ATTEMPTS = 3
 """The daemon waits 2 s for each gateway. A busy one needs longer, and keeps its result for the next try."""
@@ -66,6 +70,9 @@ def add_doctor(parser: argparse.ArgumentParser) -> None:
 
 def _doctor(options: argparse.Namespace) -> None:
     diagnosis = _diagnose(options)
+    if _is_pending(diagnosis.drills) and diagnosis.health and diagnosis.health.state is not State.CRITICAL:
+        _await_first_drills(options)
+        diagnosis = _diagnose(options)
     if options.json:
         print_json(diagnosis)
     else:
@@ -76,6 +83,21 @@ def _doctor(options: argparse.Namespace) -> None:
     if problems or is_incomplete:
         # The findings above are grouped, so their number would not match what the reader sees.
         raise IllnessError("doctor found problems" if problems else "required checks could not run")
+
+
+def _is_pending(drills: Iterable[DrillResult]) -> bool:
+    return any(each.code == DrillCode.PENDING for each in drills)
+
+
+def _await_first_drills(options: argparse.Namespace) -> None:
+    """Only they show whether a reboot has cost a gateway a route or a firewall rule."""
+    print("A gateway has just started. Waiting for its first drills ...", file=sys.stderr)
+    with suppress(GossipsaError):
+        for _second in range(_FIRST_DRILLS_S):
+            time.sleep(1)
+            statuses, _, _ = _collect(options, "members", GatewayStatus, attempts=1)
+            if not any(_is_pending(each.drills) for each in statuses.values()):
+                return
 
 
 def _diagnose(options: argparse.Namespace) -> Diagnosis:

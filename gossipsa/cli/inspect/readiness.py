@@ -78,3 +78,5 @@ def _missing_copies(owner: GatewayStatus) -> Iterator[str]:
         yield f"clients of {owner.name} have no copy yet"
     elif owner.copies.get("0") == owner.owned and any(owner.immovable.get(each) for each in _MISCONFIGURED):
         yield f"no standby has the connection or interface for any client of {owner.name}"
+    elif owner.immovable.get(IneligibleReason.NOT_CHECKED) == owner.owned:
+        yield f"no standby has checked the copies of {owner.name} yet"

@@ -40,6 +40,7 @@ def test_unhealthy_mesh_can_be_upgraded(status):
         (replace(WELL, copies_since_s={"0": 3.0}), PEER, "clients of a have no copy"),
         (WELL, replace(PEER, copies_since_s={"0": 3.0}), "clients of b have no copy"),
         (WELL, replace(PEER, copies={"0": 9}, immovable={"no-connection": 9}), "any client of b"),
+        (WELL, replace(PEER, immovable={"not-checked": PEER.owned}), "checked the copies of b"),
         (WELL, None, "b does not answer"),
     ],
 )

@@ -7,14 +7,17 @@ from pathlib import Path
 import msgspec
 import pytest
 import trio
+from msgspec.structs import replace
 
 from gossipsa.cli.commands import EXIT_FAILED, main
 from gossipsa.cli.common import asking
 from gossipsa.cli.demo.mesh_authority import MeshAuthority
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
+from gossipsa.cli.inspect import doctor
 from gossipsa.daemon.doctor.examiner import Examiner
 from gossipsa.daemon.health.summary import assess
-from gossipsa.status import GatewayStatus
+from gossipsa.status import DrillResult, GatewayStatus
+from tests.daemon.doctor.test_mesh_diagnosis import STATUS, diagnosed
 from tests.daemon.test_three_gateways import _power_up, until
 
 
@@ -77,6 +80,21 @@ async def test_doctor_compares_the_gateways_of_a_mesh(
     assert "mesh" in diagnosis["healthy"]
     assert not {"kernel", "charon"} & {*diagnosis["healthy"], *diagnosis["healthy_here"]}
     assert (status, diagnosis["health"]["state"]) == (0, "healthy")
+
+
+@pytest.mark.parametrize(("outcome", "exit_status"), [("works", 0), ("failed", EXIT_FAILED)])
+def test_after_a_start_the_first_drill_decides(outcome, exit_status, monkeypatch):
+    pending = DrillResult(owner="a", standby="b", code="pending")
+    drills = [pending, pending, replace(pending, code="", outcome=outcome)]
+
+    def status():
+        return replace(STATUS, drills=(drills[0],))
+
+    assert diagnosed(status=status()).health.state == "degraded"
+    monkeypatch.setattr(doctor, "_diagnose", lambda _: diagnosed(status=status()))
+    monkeypatch.setattr(doctor, "ask", lambda *_: {"answers": {"a": msgspec.to_builtins(status())}})
+    monkeypatch.setattr(doctor.time, "sleep", lambda _: drills.pop(0))
+    assert main(["doctor"]) == exit_status
 
 
 async def test_findings_are_printed_if_the_daemon_does_not_finish_its_checks(tmp_path, capsys, monkeypatch):

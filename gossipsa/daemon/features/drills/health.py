@@ -40,7 +40,7 @@ def drill_reasons(status: GatewayStatus) -> Iterator[Reason]:
 def _may_be_harmless(drill: DrillResult, status: GatewayStatus) -> bool:
     """True for a gap that has a known reason, unless it leaves nothing verified."""
     return drill.code == DrillCode.UPDOWN or (
-        bool(drill.code) and any(each.answering for each in status.drills)
+        drill.code not in ("", DrillCode.PENDING) and any(each.answering for each in status.drills)
     )
 
 

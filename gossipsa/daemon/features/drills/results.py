@@ -17,6 +17,8 @@ class DrillCode(StrEnum):
     """A packet was lost that an updown script may permit for real clients."""
     UNTESTABLE = "untestable"
     """The configuration allows no drill for this pool."""
+    PENDING = "pending"
+    """The first drill after a start is about to run."""
 
 
 def shows_outage(result: DrillResult, results: Collection[DrillResult]) -> bool:

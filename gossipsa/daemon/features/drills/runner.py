@@ -111,13 +111,15 @@ class DrillRunner:
             for each in self._schedule.results((self._own, *standbys), trio.current_time())
             if each.standby != self._own or each.step
         ]
-        cause, remedy = "no drill has run since gossipsa started", "run `gossipsa verify`"
-        found += (
-            DrillResult(owner=self._own, standby=name, cause=cause, remedy=remedy, age_s=None)
-            for name in standbys
-            if not self._schedule.has_result(name)
-        )
+        found += (self._without_result(name) for name in standbys if not self._schedule.has_result(name))
         return tuple(sorted(found, key=lambda each: each.standby))
+
+    def _without_result(self, standby: GatewayName) -> DrillResult:
+        result = partial(DrillResult, owner=self._own, standby=standby, age_s=None)
+        if self._schedule.is_pending(standby, trio.current_time()):
+            cause = "the first drill after a start follows in a few seconds"
+            return result(cause=cause, remedy="`gossipsa doctor` waits for it", code=DrillCode.PENDING)
+        return result(cause="no drill has run since gossipsa started", remedy="run `gossipsa verify`")
 
     def unanswered(self) -> int:
         """See `GatewayStatus.unanswered`."""

@@ -112,6 +112,12 @@ class Schedule:
     def has_result(self, name: GatewayName) -> bool:
         return name in self._entries and bool(self._entries[name].results)
 
+    def is_pending(self, name: GatewayName, now_s: float) -> bool:
+        """True while a gateway has no result because it, or this one, has only just started."""
+        entry = self._entries.get(name)
+        is_early = entry is None or (not entry.results and now_s < entry.settled_s + GAP_S)
+        return is_early and bool(self._settings.interval_s)
+
     def has_passed(self, name: GatewayName) -> bool:
         return self.has_result(name) and all(
             it.outcome == "works" and not it.owner_fault for it in self._entries[name].results

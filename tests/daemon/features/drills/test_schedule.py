@@ -202,3 +202,10 @@ def test_wrong_route_of_one_pool_prolongs_no_failure_of_another():
     for result in (DROPPED, replace(WORKS, passed_on=True)):
         schedule.keep("b", [result, replace(ASTRAY, pool="q")], 100, has_address=True)
     assert [each.outcome for each in schedule.results(["b"], 100)] == ["works", "failed"]
+
+
+def test_the_first_drill_is_pending_only_for_a_while_and_only_if_it_runs_by_itself():
+    assert after().is_pending("b", SETTLE_S)
+    assert not after().is_pending("b", SETTLE_S + GAP_S)
+    assert not after(WORKS).is_pending("b", 0)
+    assert not after(settings=DrillSettings(targets=SETTINGS.targets, interval_s=0)).is_pending("b", 0)
