@@ -6,6 +6,7 @@
     python -m tests.bench mesh [--sizes 8,16,32] [--repetitions 5] [--quick]
     python -m tests.bench state [--records 100000]
     python -m tests.bench takeover [--clients 100,1000,10000] [--takers 1,2,4]
+    python -m tests.bench asking [--only PATTERN]
     python -m tests.bench sim simmesh [--full]
     python -m tests.bench compiled
 
@@ -20,6 +21,7 @@ charon: 1,000 and 10,000 IKE_SAs put into a stock charon, found again, and taken
 mesh: gossipsa's mesh, against Serf's (Debian's package `serf`). Needs iproute2 and iptables.
 state: the state of many clients, against plain MessagePack and PyNaCl in one process.
 takeover: very many clients of a dead gateway, against the same cryptography in one loop.
+asking: every command, the metrics, the page and the API, with 10,000 clients against 10.
 connections: replicating and writing connection tracking entries. Needs root and nftables.
 netlink: gossipsa's own netlink encoders and decoders, against pyroute2's.
 sim: the speed of the simulator, with whole gateways and clients.
@@ -47,6 +49,7 @@ from sim.campaigns.speed import speed_table
 from sim.mesh.experiment import SIZES
 from sim.mesh.tables import BENCH_SIZES, tables
 from tests.bench import beside_charon, failover, mass, move_or_connect
+from tests.bench.asking.table import asking_table
 from tests.bench.compiled import compiled_table
 from tests.bench.connections import connections_table
 from tests.bench.faults import faults_table
@@ -116,6 +119,8 @@ def _parser() -> argparse.ArgumentParser:
     taken = parser.add_argument_group("takeover")
     taken.add_argument("--clients", type=_counts, default=takeover.SIZES, metavar="N,N,...")
     taken.add_argument("--takers", type=_counts, default=takeover.TAKERS, metavar="N,N,...")
+    asking = parser.add_argument_group("asking")
+    asking.add_argument("--only", default="", metavar="PATTERN", help="the rows that match")
     simulated = parser.add_argument_group("sim, simmesh")
     simulated.add_argument(
         "--full", action="store_true", help="up to 1,000 gateways, which takes an hour or more for each"
@@ -186,6 +191,10 @@ def _takeover(options: argparse.Namespace) -> Iterator[Table]:
         raise takeover.BenchError(f"{lost} clients were not served after their move")
 
 
+def _asking(options: argparse.Namespace) -> Iterator[Table]:
+    yield asking_table(only=options.only)
+
+
 def _connections(options: argparse.Namespace) -> Iterator[Table]:
     yield connections_table()
 
@@ -218,6 +227,7 @@ _TABLES: dict[str, Callable[[argparse.Namespace], Iterator[Table]]] = {
     "mesh": _mesh,
     "state": _state,
     "takeover": _takeover,
+    "asking": _asking,
     "connections": _connections,
     "netlink": _netlink,
     "sim": _simulator,
