@@ -103,6 +103,9 @@ class CounterReader:
         if (state := self._clients.pop(client, None)) is not None:
             self._count_users(sa_pairs(state), -1)
 
+    def last_reading(self, sa: SaId) -> KernelSa | None:
+        return self._sas.get(sa)
+
     def _count_users(self, pairs: Iterable[SaPair], change: int) -> None:
         """One connection can have two client IDs for a moment."""
         for pair in pairs:
