@@ -1,4 +1,4 @@
-"""Runs an operator's program without a shell, and within a time limit."""
+"""Runs an operator's program, or nft, without a shell and within a time limit."""
 
 import errno
 import os
@@ -15,6 +15,7 @@ from gossipsa.errors import KernelError
 
 _REASON_BYTES_MAX = 512
 _READ_BYTES = 4096
+_NFT_TIMEOUT_S = 5.0
 
 
 async def run_program(
@@ -52,6 +53,23 @@ async def run_program(
         return None
     text = said[-_REASON_BYTES_MAX:].decode("utf-8", "replace").strip()
     return f"exit status {process.returncode}" + (f": {text}" if text else "")
+
+
+async def load_nftables(rules: str) -> str:
+    """Load rules as one transaction. Returns the reason for a failure; empty on success."""
+    program = shutil.which("nft", path=f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin")
+    if program is None:
+        return "nft is not installed"
+    with trio.move_on_after(_NFT_TIMEOUT_S):
+        try:
+            done = await trio.run_process(
+                [program, "-f", "-"], stdin=rules.encode(), capture_stderr=True, check=False
+            )
+        except OSError as error:
+            return f"nft: {error.strerror}"
+        first_line = done.stderr.decode(errors="replace").partition("\n")[0]
+        return f"nft: {first_line}" if done.returncode else ""
+    return "nft did not finish"
 
 
 def why_not_runnable(file: str) -> str:

@@ -5,11 +5,11 @@ rules before charon starts, because at boot that can be earlier than gossipsa.
 """
 
 import os
-import shutil
 from pathlib import Path
 
 import trio
 
+from gossipsa.backends.programs import load_nftables
 from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S
 from gossipsa.config_files.input_files import file_bytes, path_exists
 from gossipsa.daemon.doctor.host_facts import udp_listeners
@@ -18,7 +18,6 @@ from gossipsa.key_files import replace_file
 FILE_NAME = "lease-gate.nft"
 _TABLE = "table inet gossipsa_leases"
 _REMOVAL = f"add {_TABLE}\ndelete {_TABLE}\n"
-_TIMEOUT_S = 5.0
 
 
 def _rules(port: int, nat_port: int) -> str:
@@ -93,26 +92,10 @@ class Gate:
         async with self._lock:
             if is_closed != self._is_closed:
                 self._is_closed, self._set_s = is_closed, trio.current_time()
-                problem = await _load(self._rules if is_closed else _REMOVAL)
+                problem = await load_nftables(self._rules if is_closed else _REMOVAL)
                 self.problem = problem if is_closed else self.problem or problem
 
 
 async def remove_gate() -> None:
     """Let new clients in at once, after the daemon has stopped for good."""
-    await _load(_REMOVAL)
-
-
-async def _load(rules: str) -> str:
-    program = shutil.which("nft", path=f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin")
-    if program is None:
-        return "nft is not installed"
-    with trio.move_on_after(_TIMEOUT_S):
-        try:
-            done = await trio.run_process(
-                [program, "-f", "-"], stdin=rules.encode(), capture_stderr=True, check=False
-            )
-        except OSError as error:
-            return f"nft: {error.strerror}"
-        first_line = done.stderr.decode(errors="replace").partition("\n")[0]
-        return f"nft: {first_line}" if done.returncode else ""
-    return "nft did not finish"
+    await load_nftables(_REMOVAL)
