@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 import trio
@@ -15,7 +15,7 @@ from gossipsa.core.model.effects import (
     HeardFromGateway,
     Report,
 )
-from gossipsa.core.model.inputs import FaultsFound, Input
+from gossipsa.core.model.inputs import FaultsFound, Input, TrackResults
 from gossipsa.core.model.questions import AnswerGateway, AskGateway, Question
 from gossipsa.daemon.admin.mesh_questions import MeshAnswer
 from gossipsa.daemon.admin.request import RequestHandler, StreamHandler
@@ -75,6 +75,13 @@ class Daemon:
     """Returns True once the operator has made this gateway leave the mesh, rather than stopped its daemon."""
     note_unrepaired: Callable[[str, str], None]
     """Tells the health summary why a kind of object is missing from the host; with "", that it is back."""
+    _tracked: dict[str, TrackResults] = field(default_factory=dict)
+
+    async def track(self, feature: str, results: TrackResults) -> None:
+        """Replace the results of one feature's checks, whose failure drains the gateway. May block."""
+        self._tracked[feature] = results
+        merged = (result for each in self._tracked.values() for result in each.results)
+        await self.tell(TrackResults(results=tuple(merged)))
 
 
 class Topic(NamedTuple):

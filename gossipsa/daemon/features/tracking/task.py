@@ -1,6 +1,7 @@
 """Runs the checks of `[track]`, and those of the links that are always tracked."""
 
 from contextlib import closing
+from functools import partial
 
 import trio
 from msgspec.structs import replace
@@ -20,7 +21,9 @@ class TrackingTask(Task):
         super().__init__()
         self._tell = daemon.tell
         self._checks = TrackWatch(
-            lambda: daemon.configuration().track, reloaded=daemon.next_reload, tell=daemon.tell
+            lambda: daemon.configuration().track,
+            reloaded=daemon.next_reload,
+            tell=partial(daemon.track, "tracking"),
         )
         self._links = None if daemon.configuration().xfrm is None else _open_links(daemon)
         self.effects[RecheckLinks] = lambda _: self._checks.recheck_links()

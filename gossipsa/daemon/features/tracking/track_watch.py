@@ -8,7 +8,7 @@ import trio
 
 from gossipsa.backends.packets.hosts import check_ping, check_tcp
 from gossipsa.backends.programs import run_program
-from gossipsa.core.model.inputs import Input, TrackResult, TrackResults
+from gossipsa.core.model.inputs import TrackResult, TrackResults
 from gossipsa.daemon.clock import NS_PER_S
 from gossipsa.daemon.features.tracking.links import follow_links
 from gossipsa.daemon.features.tracking.settings import TrackSettings
@@ -26,7 +26,7 @@ class TrackWatch:
     Args:
         settings: returns the settings in effect.
         reloaded: returns after the next reload.
-        tell: passes an input to the core; may block.
+        tell: passes the results to the core; may block.
     """
 
     def __init__(
@@ -34,7 +34,7 @@ class TrackWatch:
         settings: Callable[[], TrackSettings],
         *,
         reloaded: Callable[[], Awaitable[None]],
-        tell: Callable[[Input], Awaitable[None]],
+        tell: Callable[[TrackResults], Awaitable[None]],
     ) -> None:
         self._current_settings = settings
         self._reloaded = reloaded
