@@ -86,7 +86,7 @@ def list_firewall(*, is_input: bool = False) -> tuple[list[FirewallHook], list[s
             if not program.endswith("-legacy"):
                 listed |= {f"{family} {table}" for table in re.findall(r"^\*(\S+)", text, re.MULTILINE)}
     # nft also shows the tables of iptables-nft, but not all of their conditions.
-    ruleset = _output(["nft", "--stateless", "list", "ruleset"], failures)
+    ruleset = _output(["nft", "--stateless", "--terse", "list", "ruleset"], failures)
     native = nft_hooks(ruleset, is_input=is_input)
     hooks += (hook for hook in native if hook.program.removeprefix("nft ") not in listed)
     if not _find("nft") and not _find("iptables-save"):
