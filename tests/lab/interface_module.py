@@ -1,4 +1,4 @@
-"""Kernel modules that Debian's user-mode Linux lacks: XFRM interfaces, and nftables for inet and netdev.
+"""Kernel modules that Debian's user-mode Linux lacks: XFRM interfaces, and nftables with `dup` and `fib`.
 
 They are built once, from the source package of exactly that kernel. Debian keeps it for as long as a package
 names it in Built-Using. The build downloads 150 MB and takes about two minutes.
@@ -15,7 +15,12 @@ from tests.lab.build_cache import copy_built
 from tests.lab.debian_root import cache, mirror
 from tests.lab.systems import System
 
-XFRM_INTERFACE, NFTABLES = "xfrm_interface.ko", "nf_tables.ko"
+XFRM_INTERFACE = "xfrm_interface.ko"
+NFTABLES = (
+    *("net/netfilter/nf_tables.ko", "net/netfilter/nft_fib.ko"),
+    *("net/ipv4/netfilter/nft_fib_ipv4.ko", "net/ipv4/netfilter/nft_dup_ipv4.ko"),
+)
+"""Their paths in the kernel's source tree, in the order in which they are loaded."""
 _RETRY_S = 3600
 """Without a pause after a failed build, every job would begin with another attempt."""
 _MAKE = f"""set -eu
@@ -38,10 +43,11 @@ for name in $(grep -v '^#' debian/patches/series); do
 done
 linux.uml --showconfig > .config
 scripts/config --module XFRM_INTERFACE --enable NF_TABLES_INET --enable NF_TABLES_NETDEV
+scripts/config --module NFT_FIB_IPV4 --module NFT_DUP_IPV4
 export ARCH=um KBUILD_MODPOST_WARN=1
 make -s -j2 olddefconfig
 make -s -j2 modules_prepare
-for module in net/xfrm/{XFRM_INTERFACE} net/netfilter/{NFTABLES}; do
+for module in net/xfrm/{XFRM_INTERFACE} {" ".join(NFTABLES)}; do
     make -s -j2 KCFLAGS=-g0 M="$(dirname "$module")" "$(basename "$module")"
     cp "$module" ..
 done
