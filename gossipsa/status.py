@@ -344,7 +344,10 @@ class Failover(msgspec.Struct, frozen=True, kw_only=True):
     moved: int
     """How many clients have a new owner."""
     lost: int
-    """How many clients no gateway took over."""
+    """How many clients no gateway took over, including unprotected ones."""
+    lost_is_complete: bool = False
+    """False if more clients than `lost` may have been lost: the gateway's number of clients is unknown, or
+    clients are still moving."""
     unconfirmed: int
     """How many clients are still moving or asleep, or went to a gateway that has not reported."""
 

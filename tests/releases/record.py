@@ -122,6 +122,7 @@ def _write_features(state):
     accounts = (
         Account(author="a", time=1000.0, version=2, expected=5, stayed=1, target="b", **drain),
         Account(author="b", time=1000.5, version=3, duration_s=1.5, moved=4, settled=True, **drain),
+        Account(author="a", origin="b", time=2000.0, moved=3, settled=True, instance="01", reported=4),
     )
     (state / "history").write_bytes(history.encode(accounts))
 

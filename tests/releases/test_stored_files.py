@@ -147,12 +147,20 @@ def test_leases_open_with_their_share(stored):
 def test_failover_history_opens(stored):
     accounts = history.read(stored / "state" / "history")
     drain = {"origin": "a", "planned": True, "cause": "drain", "addresses": ("192.0.2.100",)}
-    assert accounts == [
+    assert accounts[:2] == [
         Account(author="a", time=1000.0, version=2, expected=5, stayed=1, target="b", **drain),
         Account(author="b", time=1000.5, version=3, duration_s=1.5, moved=4, settled=True, **drain),
     ]
-    (entry,) = join(accounts)
+    entry = join(accounts)[0]
     assert (entry.gateway, entry.to, entry.lost, entry.duration_s) == ("a", {"b": 4}, 2, 2.0)
+
+
+@pytest.mark.parametrize(
+    ("stored", "lost"), [(CURRENT, (1, True)), (ROLLED_BACK, (0, False))], indirect=["stored"]
+)
+def test_previous_release_keeps_a_failover_but_not_its_count_of_clients(stored, lost):
+    _, entry = join(history.read(stored / "state" / "history"))
+    assert (entry.gateway, entry.moved, (entry.lost, entry.lost_is_complete)) == ("b", 3, lost)
 
 
 @since("0.5.0")

@@ -8,6 +8,7 @@ from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.failover.takeover.retries import TakeoverRetries
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon.features.history.entries import join
+from gossipsa.daemon.features.history.ledger import Ledger
 from gossipsa.daemon.features.history.recorder import Recorder
 from sim.addresses.campaign import draw_sites_schedule
 from sim.addresses.service_cluster import SERVICE_NETWORK
@@ -146,7 +147,13 @@ def test_history_counts_a_sleeper_as_unconfirmed_and_later_as_moved(monkeypatch)
         return cluster.clock.now_ns / SECOND_NS
 
     recorder = Recorder(
-        inspection, now_s=now_s, unix_s=now_s, fails_back=False, last_holder=str, changed=list
+        inspection,
+        now_s=now_s,
+        unix_s=now_s,
+        fails_back=False,
+        stored=Ledger(),
+        reported=lambda *_: 2,
+        changed=list,
     )
     note = inspection.note
 

@@ -51,4 +51,12 @@ def describe_failover(entry: Failover) -> str:
     what = " and ".join((plural(entry.moved, "client"), *entry.addresses))
     where = f" to {', '.join(entry.to)} in {entry.duration_s:.1f} s" if entry.to else ""
     unconfirmed = f", {entry.unconfirmed} unconfirmed" if entry.unconfirmed else ""
-    return plain(f"{entry.gateway}: {entry.cause}; {what} moved{where}, {entry.lost} lost{unconfirmed}")
+    lost = f"{count_lost(entry)} lost" if entry.lost or entry.lost_is_complete else "number lost unknown"
+    return plain(f"{entry.gateway}: {entry.cause}; {what} moved{where}, {lost}{unconfirmed}")
+
+
+def count_lost(entry: Failover) -> str:
+    """The number of lost clients, as far as it is known."""
+    if entry.lost_is_complete:
+        return str(entry.lost)
+    return f"at least {entry.lost}" if entry.lost else "unknown"

@@ -6,6 +6,7 @@ import msgspec
 
 from gossipsa.cli.command_parser import describe
 from gossipsa.cli.common.asking import add_config, add_json, ask, print_json
+from gossipsa.cli.common.outcomes import count_lost
 from gossipsa.cli.common.text_table import print_table
 from gossipsa.cli.common.times import add_since, local_time
 from gossipsa.daemon.features.history.entries import FailoverHistory
@@ -47,7 +48,7 @@ def _row(entry: Failover) -> tuple[object, ...]:
         ", ".join(entry.to),
         ", ".join(entry.addresses),
         f"{entry.moved} ({entry.unconfirmed} unconfirmed)" if entry.unconfirmed else entry.moved,
-        entry.lost,
+        count_lost(entry),
         f"{entry.duration_s:.1f} s",
         entry.cause,
     )

@@ -35,10 +35,12 @@ class AskGateway(Value, frozen=True, tag=80):
     For `give-back`: a client ID
     in hexadecimal. For `networks`: the name of a home gateway. For `stopping`: `moving` or `waiting`
     during the drain, then `restarting` or `stopped`. For `leases`: a pool's range, or `removed` in a notice
-    that the sender leaves the mesh for good."""
+    that the sender leaves the mesh for good. For `history`: the sender's instance ID in hexadecimal, if
+    the notice reports its number of clients."""
     since: U64 = 0
     """For `events`: the number of the last event that the sender already has. For `doctor`: how many seconds
-    old the examination may be; 0 for a new one. For `leases`: 1 if the sender is waiting for addresses."""
+    old the examination may be; 0 for a new one. For `leases`: 1 if the sender is waiting for addresses.
+    For `history` with a subject: how many clients the sender serves."""
     body: Secret = _NO_BODY
     """For the topic `verify`, whose numbers start at 2^63: a request of a failover drill, which may contain
     the key of a synthetic client. It and its answer are MessagePack, as in

@@ -10,11 +10,14 @@ from gossipsa.status import Failover
 
 TEXT_MAX = 255
 ADDRESSES_MAX = 16
+COUNT_MAX = 1 << 40
+RESTARTED = "restarted without its clients"
+"""The cause in an origin's own account that counts only the clients of which other gateways had copies."""
 _TOGETHER_S = 10.0
 """The longest gap between the accounts of one entry: for failure detection, and differences of clocks."""
 
 _Text = Annotated[str, Meta(max_length=TEXT_MAX)]
-_Count = Annotated[int, Meta(ge=0, le=1 << 40)]
+_Count = Annotated[int, Meta(ge=0, le=COUNT_MAX)]
 _Seconds = Annotated[float, Meta(ge=0, le=1e11)]
 
 
@@ -48,13 +51,30 @@ class Account(msgspec.Struct, kw_only=True, omit_defaults=True):
     """Of the origin: where it last sent a client or an address."""
     settled: bool = False
     """False while the author is still taking clients over."""
+    instance: _Text = ""
+    """The ID of the origin's instance that has failed."""
+    reported: _Count | None = None
+    """How many clients that instance last reported; None if there is no recent report."""
+    returned: bool = False
+    """True if that instance was only out of reach, and so has kept the clients that did not move."""
+
+    @property
+    def is_mistaken(self) -> bool:
+        """True if the author took nothing from the origin, and knows of no loss there."""
+        is_idle = self.author != self.origin and self.settled and not (self.moved or self.addresses)
+        may_have_lost = self.expected or self.asleep or (self.instance and self.reported != 0)
+        return is_idle and (self.returned or not may_have_lost)
 
 
 def join(accounts: Iterable[Account]) -> tuple[Failover, ...]:
     """Return one entry for the accounts of different authors about the same origin and time."""
     groups: list[list[Account]] = []
     latest: dict[str, list[Account]] = {}
-    for account in sorted(accounts, key=lambda each: (each.time, each.author)):
+    valid = [each for each in accounts if not each.is_mistaken]
+    witnessed = {each.instance for each in valid if each.author != each.origin} - {""}
+    for account in sorted(valid, key=lambda each: (each.time, each.author)):
+        if account.author == account.origin and account.instance in witnessed and not account.expected:
+            continue
         group = latest.get(account.origin, [])
         is_new = not group or any(each.author == account.author for each in group)
         if is_new or account.time > _end(group) + _TOGETHER_S:
@@ -74,7 +94,12 @@ def _entry(group: Sequence[Account]) -> Failover:
     own = next((each for each in group if each.author == each.origin), None)
     stayed, given_up = (own.stayed, own.expected) if own else (0, 0)
     moved = sum(each.moved for each in group)
-    missing = max(0, max(given_up + stayed, sum(each.expected for each in standbys)) - moved)
+    reported = max((each.reported for each in standbys if each.reported is not None), default=None)
+    is_counted = reported is not None or (own is not None and not own.cause.startswith(RESTARTED))
+    if reported is not None and any(each.returned for each in standbys):
+        # The origin kept the other clients, but their sessions may not have outlasted its absence.
+        is_counted, reported = reported <= moved, None
+    missing = max(0, max(given_up + stayed, sum(each.expected for each in standbys), reported or 0) - moved)
     to = {each.author: each.moved for each in group if each.moved or (each.addresses and each is not own)}
     is_known = bool(standbys) and all(each.settled for each in standbys)
     if own and own.target and all(each.author != own.target for each in standbys):
@@ -91,5 +116,6 @@ def _entry(group: Sequence[Account]) -> Failover:
         addresses=tuple(sorted({address for each in group for address in each.addresses})),
         moved=moved,
         lost=lost,
+        lost_is_complete=is_counted and (is_known or lost == missing),
         unconfirmed=missing - lost,
     )

@@ -32,3 +32,8 @@ class HistoryFeature(Feature):
             "Clients that no gateway took over in the last unplanned failover.",
             last.lost if last else 0,
         )
+        yield gauge(
+            "last_failover_lost_is_complete",
+            "0 if the last unplanned failover may have lost more clients than are counted; otherwise 1.",
+            int(last is None or last.lost_is_complete),
+        )

@@ -32,7 +32,7 @@ class Ledger:
         merged = dict(self._accounts)
         for account in accounts:
             key = (account.time, account.author, account.origin)
-            if key not in merged or merged[key].version < account.version:
+            if key not in merged or _rank(merged[key]) < _rank(account):
                 merged[key] = account
         merged = {key: merged[key] for key in sorted(merged)[-ACCOUNTS_MAX:]}
         if merged == self._accounts:
@@ -49,6 +49,11 @@ class Ledger:
         """The gateway to which an address last moved; empty if no move is recorded."""
         arrivals = [it.author for it in self if address in it.addresses and it.author != it.origin]
         return arrivals[-1] if arrivals else ""
+
+
+def _rank(account: Account) -> tuple[int, bool]:
+    """The previous release passes an account on without the fields that it does not know."""
+    return account.version, bool(account.instance)
 
 
 def encode(accounts: Iterable[Account]) -> bytes:

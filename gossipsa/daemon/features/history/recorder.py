@@ -1,23 +1,28 @@
 """Turns this gateway's events into accounts for the failover history. No IO."""
 
 import math
+from collections import deque
 from collections.abc import Callable
 from copy import copy
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import ip_address
 
 from gossipsa.core.drain import DrainReason
 from gossipsa.core.inspection.inspection import Inspection
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.release_reasons import ADDRESS_MOVED, MOVED_EARLIER, NOT_IN_CHARON, SILENT_AT_STOP
-from gossipsa.daemon.features.history.entries import ADDRESSES_MAX, TEXT_MAX, Account
-from gossipsa.identifiers import GatewayName, IpAddress
+from gossipsa.daemon.features.history.entries import ADDRESSES_MAX, RESTARTED, TEXT_MAX, Account
+from gossipsa.daemon.features.history.ledger import ACCOUNTS_MAX, Ledger
+from gossipsa.identifiers import ClientId, GatewayName, IpAddress
 
 _QUIET_S = 15.0
 """After this time without a move, the next one starts a new account."""
 _SETTLING_S = 1.0
+_TURN_S, _TURNS_MAX = 1.0, 8
+"""Gateways that have no copies take turns to record a failure, so that a large mesh writes few accounts."""
+_FAILED = "stopped answering"
 _STOPPED = "strongSwan stopped or restarted"
-_VACANT = "no gateway held the address after a restart (lost clients are not counted)"
+_VACANT = "no gateway held the address after a restart"
 _UNSERVED = "charon could not serve its clients"
 
 
@@ -28,10 +33,20 @@ class _Absence:
     since_s: float
     clients: int
     """This gateway's share of its clients, counted before any was taken over."""
-    instance: object
+    instance: str
+    reported: int | None
     cause: str = ""
     """Empty while it is only suspected."""
     account: Account | None = None
+    silent_s: float = math.inf
+    """Since when its charon is known to be silent, if no takeover has begun."""
+    back_s: float = math.inf
+    presumed: set[ClientId] = field(default_factory=set)
+    """Its clients that this gateway serves without their confirmation."""
+    yielded: int = 0
+    """How many of those have turned out to be another gateway's."""
+    conceded: set[str] = field(default_factory=set)
+    """The addresses that have turned out to be another gateway's."""
 
 
 @dataclass(slots=True)
@@ -47,7 +62,8 @@ class Recorder:
     Args:
         now_s, unix_s: a monotonic clock, and the date.
         fails_back: whether failback is configured.
-        last_holder: returns the holder of an address according to the stored history, or "".
+        stored: the accounts of all gateways so far.
+        reported: returns the number of clients that an instance of a gateway last reported, or None.
         changed: called when `take_changes` has something new.
 
     Attributes:
@@ -61,19 +77,29 @@ class Recorder:
         now_s: Callable[[], float],
         unix_s: Callable[[], float],
         fails_back: bool,
-        last_holder: Callable[[str], str],
+        stored: Ledger,
+        reported: Callable[[str, str], int | None],
         changed: Callable[[], object],
     ) -> None:
         self._inspection, self._own = inspection, inspection.name
         self._now_s, self._unix_s = now_s, unix_s
         self._fails_back = fails_back
-        self._last_holder = last_holder
+        self._stored, self._reported = stored, reported
         self._notify = changed
         self._open: dict[str, _Open] = {}
         self._changed: dict[int, Account] = {}
         self._absent: dict[str, _Absence] = {}
+        self._ended: list[_Absence] = []
+        """The absences that have just ended. The gateways are still settling who has which client."""
         self._failures: dict[str, Account] = {}
         """By origin, the account of its last failure, while its clients may still be asleep."""
+        self._verdicts = deque(
+            (copy(each) for each in stored if each.author == self._own != each.origin and each.instance),
+            maxlen=ACCOUNTS_MAX,
+        )
+        """The accounts of failures. The return of an instance can disprove one, also after a restart here."""
+        self._alone = -math.inf
+        """When this gateway last lost sight of all others, in Unix seconds."""
         self._restarted_s: dict[str, float] = {}
         self._holders: dict[IpAddress, GatewayName] = {}
         self._hints: dict[str, tuple[float, str]] = {}
@@ -83,6 +109,8 @@ class Recorder:
             **dict.fromkeys(("gateway-alive", "gateway-refuted", "gateway-restarted"), self._gateway_back),
             **dict.fromkeys(("move-requested", "track-failed", "client-not-imported"), self._hint),
             **dict.fromkeys(("takeover-begun", "client-held"), self._takeover_tried),
+            **dict.fromkeys(("client-confirmed", "client-yielded"), self._presumption_ended),
+            "client-presumed": self._client_presumed,
             "address-unreachable": self._address_unreachable,
             "client-moved": self._client_arrived,
             "address-held": self._address_arrived,
@@ -96,6 +124,7 @@ class Recorder:
         """Return copies of the accounts that have changed. Call this about once a second."""
         self._holders |= self._inspection.address_holders()
         self._note_sleepers()
+        self._correct_takeovers()
         for origin, each in tuple(self._open.items()):
             quiet_s = self._now_s() - each.active_s
             if quiet_s < _SETTLING_S or (not each.account.settled and self._inspection.count_arriving()):
@@ -106,6 +135,37 @@ class Recorder:
         changed, self._changed = self._changed, {}
         return [copy(each) for each in changed.values()]
 
+    def unrecorded(self) -> list[str]:
+        """Return the dead gateways that had clients, and whose failure no gateway has recorded."""
+        return [
+            name
+            for name, absence in self._absent.items()
+            if absence.cause == _FAILED and absence.reported and absence.account is None
+            if not self._is_recorded(
+                name, since=self._unix_s() - (self._now_s() - absence.since_s) - _QUIET_S
+            )
+        ]
+
+    def record_silence(self, name: str) -> None:
+        """Record the failure of one of `unrecorded`, whose charon is silent. No takeover may ever begin."""
+        absence = self._absent[name]
+        turn = min(_TURNS_MAX, sum(other < self._own for other in self._inspection.live_peers()))
+        absence.silent_s = min(absence.silent_s, self._now_s())
+        if self._now_s() - absence.silent_s >= turn * _TURN_S:
+            self._amend(self._begin_failure(name, absence))
+
+    def record_restart(self, instance: str, *, since: float) -> None:
+        """An earlier instance has had clients since a Unix time, and this one has found none of them."""
+        if not any(
+            it.gateway == self._own and not it.planned and it.time > since for it in self._stored.entries()
+        ):
+            self._departure("", fault=RESTARTED).instance = instance
+
+    def _is_recorded(self, name: str, *, since: float) -> bool:
+        return any(
+            it.origin == name and it.instance and not it.returned and it.time > since for it in self._stored
+        )
+
     def _note_sleepers(self) -> None:
         asleep = self._inspection.count_asleep(also_unreachable=True) if self._failures else {}
         for name, account in tuple(self._failures.items()):
@@ -114,6 +174,24 @@ class Recorder:
             if not (account.asleep or name in self._absent or name in self._open):
                 del self._failures[name]
 
+    def _correct_takeovers(self) -> None:
+        """Uncount what this gateway took while the origin was only out of reach, or in a race of standbys."""
+        self._ended = [each for each in self._ended if self._now_s() - each.back_s < _QUIET_S]
+        for absence in self._absences():
+            account = absence.account
+            if account is None or not (account.returned or self._now_s() - absence.since_s < _QUIET_S):
+                continue
+            if absence.yielded:
+                self._amend(account).moved -= min(account.moved, absence.yielded)
+                account.expected -= min(account.expected, absence.yielded) if account.returned else 0
+                absence.yielded = 0
+            if not account.moved and absence.conceded.intersection(account.addresses):
+                kept = (each for each in account.addresses if each not in absence.conceded)
+                self._amend(account).addresses = tuple(kept)
+
+    def _absences(self) -> tuple[_Absence, ...]:
+        return (*self._absent.values(), *self._ended)
+
     # Clients and addresses that arrive
 
     def _gateway_absent(self, report: Report) -> None:
@@ -121,9 +199,12 @@ class Recorder:
         assert name is not None
         if name not in self._absent:
             clients = self._inspection.count_first_copies(name)
-            self._absent[name] = _Absence(self._now_s(), clients, self._inspection.standby(name))
+            instance = self._instance(name)
+            self._absent[name] = _Absence(self._now_s(), clients, instance, self._reported(name, instance))
         if report.event == "gateway-failed":
-            self._absent[name].cause = "stopped answering"
+            self._absent[name].cause = _FAILED
+            if not self._inspection.live_peers():
+                self._alone = self._unix_s()
         elif report.event == "gateway-left":
             self._absent[name].cause = "went down after gossipsa was stopped"
 
@@ -131,23 +212,47 @@ class Recorder:
         name = report.gateway
         assert name is not None
         absence = self._absent.pop(name, None)
-        is_same = absence is None or absence.instance == self._inspection.standby(name)
+        is_same = absence is None or absence.instance == self._instance(name)
         if report.event == "gateway-restarted" or not is_same:
             self._restarted_s[name] = self._now_s()
         if absence is not None and (account := absence.account) is not None:
             self._close(name)
+            absence.back_s = self._now_s()
+            self._ended.append(absence)
             if not is_same and (account.asleep or self._inspection.count_arriving()):
                 # It releases the clients that have been silent, and their takeovers belong to this failover.
                 self._open[name] = _Open(account, self._now_s() - (self._unix_s() - account.time), 0.0)
                 self._extend(name)
-            if is_same:
-                # It was only cut off, and still has the clients that were not taken over.
-                account.expected = max(0, account.expected - self._inspection.count_first_copies(name))
-                self._amend(account)
+        self._withdraw_verdicts(self._instance(name))
+
+    def _withdraw_verdicts(self, instance: str) -> None:
+        """An instance is alive. If it was declared dead, it was only out of reach, and kept its clients."""
+        wrong = [each for each in self._verdicts if each.instance == instance and not each.returned]
+        together = [each for each in self._verdicts if abs(each.time - self._alone) < _QUIET_S]
+        if any(each in together for each in wrong):
+            # This gateway was the isolated one. That also clears the gateways that have restarted since.
+            wrong += together
+        for account in wrong:
+            account.returned = account.settled = True
+            self._amend(account).expected = min(account.expected, account.moved)
+
+    def _instance(self, name: GatewayName) -> str:
+        instance = self._inspection.last_instance(name)
+        return instance.boot.hex() if instance else ""
 
     def _takeover_tried(self, report: Report) -> None:
         if report.gateway in self._absent and self._absent[report.gateway].account is None:
             self._arrival(report.gateway)
+
+    def _client_presumed(self, report: Report) -> None:
+        if report.gateway in self._absent and report.client is not None:
+            self._absent[report.gateway].presumed.add(report.client)
+
+    def _presumption_ended(self, report: Report) -> None:
+        for absence in self._absences():
+            if report.client in absence.presumed:
+                absence.presumed.remove(report.client)
+                absence.yielded += report.event == "client-yielded"
 
     def _client_arrived(self, report: Report) -> None:
         failure = self._failures.get(report.gateway or "")
@@ -178,7 +283,7 @@ class Recorder:
                 account.cause, account.planned = "restarted" if is_restarted else "lost its address", False
         elif is_first_holder and not (is_passed or self._inspection.was_found_here(address)):
             # All gateways were down, so none has seen the failure.
-            former = self._last_holder(str(address))
+            former = self._stored.last_holder(str(address))
             if former not in ("", self._own):
                 if former not in self._open:
                     self._begin(former, _VACANT)
@@ -195,15 +300,22 @@ class Recorder:
             if (own := self._open.get(self._own)) and own.account.target == origin:
                 self._close(self._own)
             if absence is not None and is_failure:
-                # If its charon kept answering, the gateway has been absent for long, and went down only now.
-                ago_s = self._now_s() - absence.since_s
-                absence.account = self._begin(origin, absence.cause, ago_s=ago_s if ago_s < _QUIET_S else 0)
-                absence.account.expected = absence.clients
-                self._failures[origin] = absence.account
+                self._begin_failure(origin, absence)
             else:
                 # The origin's account has the cause.
                 self._begin(origin, "handed over", planned=True)
         return self._extend(origin)
+
+    def _begin_failure(self, origin: str, absence: _Absence) -> Account:
+        # If its charon kept answering, the gateway has been absent for long, and went down only now.
+        ago_s = self._now_s() - absence.since_s
+        is_recent = ago_s < _QUIET_S
+        account = absence.account = self._begin(origin, absence.cause, ago_s=ago_s if is_recent else 0)
+        account.expected, account.instance = absence.clients, absence.instance
+        account.reported = absence.reported if is_recent else None
+        self._failures[origin] = account
+        self._verdicts.append(account)
+        return account
 
     # Clients and addresses that leave
 
@@ -223,10 +335,10 @@ class Recorder:
         elif fault:
             account = self._departure("", fault=fault)
         else:
-            # The winner has served the clients all along, or has its own account of their takeover.
-            account = self._begin(self._own, "gave up an address that two gateways held", planned=True)
-            account.target = self._inspection.address_holders().get(address, "")
-            self._close(self._own)
+            # Two gateways held it. The winner had it all along, or has its own account of taking it.
+            for absence in self._absences():
+                absence.conceded.add(str(address))
+            return
         _add_address(account, address)
 
     def _client_switched_over(self, report: Report) -> None:
@@ -241,7 +353,7 @@ class Recorder:
             if self._own in self._open:
                 self._extend(self._own).expected += 1
         elif report.detail != MOVED_EARLIER and report.client and self._inspection.is_released(report.client):
-            self._departure("", fault="restarted without its clients").expected += 1
+            self._departure("", fault=RESTARTED).expected += 1
 
     def _stop_incomplete(self, report: Report) -> None:
         account = self._departure("")

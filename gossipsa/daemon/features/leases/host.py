@@ -12,7 +12,7 @@ from gossipsa.backends.strongswan.pools.placeholders import Placeholders
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.vici.charon_run import charon_run
 from gossipsa.core.failover.virtual_ips.address_book import lessee_of
-from gossipsa.daemon.features.leases.absences import Absences
+from gossipsa.daemon.features.absences import Absences
 from gossipsa.daemon.features.leases.exchange import Exchange
 from gossipsa.daemon.features.leases.gate import Gate
 from gossipsa.daemon.features.leases.keeper import Keeper

@@ -2,7 +2,8 @@
 
 import pytest
 
-from gossipsa.daemon.features.history.entries import Account, join
+from gossipsa.cli.common.outcomes import describe_failover
+from gossipsa.daemon.features.history.entries import RESTARTED, Account, join
 from gossipsa.daemon.features.history.ledger import ACCOUNTS_MAX, Ledger, decode, encode
 
 
@@ -43,3 +44,37 @@ def test_ledger_is_bounded_and_keeps_the_latest_version():
 @pytest.mark.parametrize("damage", [b"\0\xff", b'{"author":"b","or', encode([account("b", 1e300)])])
 def test_damaged_line_costs_no_other(damage):
     assert list(decode(damage + b"\n" + encode([account("b")]))) == [account("b")]
+
+
+@pytest.mark.parametrize(
+    ("accounts", "lost", "is_complete"),
+    [
+        ([account("b", instance="1", reported=9, expected=5, moved=5)], 4, True),
+        ([account("b", instance="1", reported=9)], 9, True),
+        ([account("b", instance="1", reported=4, expected=5, moved=3), account("c", moved=1)], 1, True),
+        ([account("b", instance="1", reported=9, moved=5, settled=False)], 0, False),
+        ([account("b", instance="1", reported=9, moved=5, returned=True)], 0, False),
+        ([account("b", instance="1", reported=5, moved=5, returned=True)], 0, True),
+        ([account("b", expected=5, moved=4)], 1, False),
+        ([account("a", instance="1", cause=RESTARTED)], 0, False),
+        ([account("b", instance="1", reported=9), account("a", 900, instance="1", cause=RESTARTED)], 9, True),
+    ],
+)
+def test_lost_clients_follow_from_the_last_report_or_are_unknown(accounts, lost, is_complete):
+    (entry,) = join(accounts)
+    assert (entry.lost, entry.lost_is_complete) == (lost, is_complete)
+    assert describe_failover(entry).split(", ")[-1 - bool(entry.unconfirmed)] == (
+        f"{lost} lost" if is_complete else f"at least {lost} lost" if lost else "number lost unknown"
+    )
+
+
+def test_verdict_that_moved_and_lost_nothing_is_no_entry_even_from_the_previous_release():
+    assert join([account("b", cause="stopped answering")]) == ()
+
+
+def test_account_that_the_previous_release_relays_does_not_displace_the_whole_one():
+    whole, relayed = account("b", instance="1", reported=9, moved=5), account("b", moved=5)
+    for accounts in ([whole, relayed], [relayed, whole]):
+        ledger = Ledger()
+        ledger.add(accounts)
+        assert list(ledger) == [whole]

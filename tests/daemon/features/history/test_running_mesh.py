@@ -48,6 +48,64 @@ async def test_failover_is_one_entry_that_outlasts_all_daemons(tmp_path, capsys)
     assert capsys.readouterr().out.count("stopped answering") == 2
 
 
+async def test_clients_without_any_copy_are_lost_although_no_takeover_begins(tmp_path):
+    async with running_mesh(tmp_path) as mesh:
+        owner, *others = mesh.hosts
+        for host in others:
+            await host.stop()
+            file = trio.Path(host.files.configuration)
+            await file.write_text(
+                (await file.read_text()).replace("[gateway]\n", "[gateway]\ncapacity = 0\n")
+            )
+            await host.start()
+
+        async def has_no_copies():
+            states = set((await owner.members()).values())
+            return states == {"alive"} and await owner.copies() == {"0": CLIENTS}
+
+        await until(has_no_copies)
+        await trio.sleep(2)
+        await mesh.cut_power(0)
+        await await_history(others[1], ("stopped answering", 0, CLIENTS))
+        assert (await others[1].ask({"op": "summary"}))["last_failover"]["lost_is_complete"]
+
+
+async def test_failure_of_all_gateways_has_lost_an_unknown_number(tmp_path, capsys):
+    async with running_mesh(tmp_path) as mesh, trio.open_nursery() as nursery:
+        files = mesh.hosts[0].files
+        mark = trio.Path(load_configuration(files.configuration).state_directory / "serving")
+        await until(mark.exists)
+        for index in (2, 1, 0):
+            await mesh.cut_power(index)
+        host, _ = await nursery.start(_power_up, files, nursery)
+        await host.start()
+        await await_history(host, ("restarted without its clients", 0, 0))
+        assert await run(host, "history") == 0
+        assert not (await host.ask({"op": "summary"}))["last_failover"]["lost_is_complete"]
+        assert "gossipsa_last_failover_lost_is_complete 0" in (await host.ask({"op": "metrics"}))["text"]
+        nursery.cancel_scope.cancel()
+    assert " unknown " in capsys.readouterr().out
+
+
+async def test_daemon_that_crashes_and_finds_its_clients_again_makes_no_entry(tmp_path, monkeypatch):
+    monkeypatch.setattr("gossipsa.daemon.features.history.task._JOINING_S", 1)
+    async with running_mesh(tmp_path) as mesh:
+        owner = mesh.hosts[0]
+        mark = trio.Path(load_configuration(owner.files.configuration).state_directory / "serving")
+        await until(mark.exists)
+        await owner.kill()
+        await owner.start()
+        boot = (await owner.ask({"op": "summary"}))["boot"]
+
+        async def is_marked_again():
+            return await mark.read_text() == boot
+
+        await until(is_marked_again)
+        await await_history(owner)
+        await owner.stop()
+        assert not await mark.exists()
+
+
 async def test_full_history_reaches_another_gateway(tmp_path):
     accounts = [Account(author="a", origin="b", time=60.0 * each) for each in range(ledger.ACCOUNTS_MAX)]
     async with running_mesh(tmp_path) as mesh:
@@ -132,6 +190,6 @@ async def test_address_that_is_taken_after_a_blackout_has_an_entry(tmp_path):
     async with trio.open_nursery() as nursery:
         host, _ = await nursery.start(_power_up, files[0], nursery)
         await host.start()
-        cause = "no gateway held the address after a restart (lost clients are not counted)"
+        cause = "no gateway held the address after a restart"
         await await_history(host, ("earlier", 0, 0), (cause, 0, 0))
         nursery.cancel_scope.cancel()

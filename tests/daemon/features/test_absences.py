@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import trio
 
-from gossipsa.daemon.features.leases import absences as _absences
-from gossipsa.daemon.features.leases.absences import Absences
+from gossipsa.daemon.features import absences as _absences
+from gossipsa.daemon.features.absences import Absences
 from tests.daemon.clients.test_ike_probe import Daemon as IkeDaemon
 
 

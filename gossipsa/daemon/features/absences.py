@@ -1,4 +1,4 @@
-"""Tells which gateways must consent to a lease, and which of them have failed.
+"""Tells which gateways belong to the mesh, and which of them have failed.
 
 A gateway has failed if it is not live in the mesh, and its charon answers no liveness probe. Overload and a
 stopped gossipsa therefore do not count.
