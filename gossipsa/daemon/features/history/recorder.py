@@ -275,6 +275,9 @@ class Recorder:
             account = self._extend(self._own)
             account.cause = f"{account.cause}; took {address} back"[:TEXT_MAX]
             self._close(self._own)
+        elif is_passed and origin in self._absent and self._absent[origin].account:
+            # This gateway has missed who took the address from the dead one. The sender's account lists it.
+            return
         elif origin != self._own:
             account = self._arrival(origin)
             _add_address(account, address)

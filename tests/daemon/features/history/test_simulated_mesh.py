@@ -1,10 +1,14 @@
 """The history of simulated failures is true, and every gateway has the same."""
 
+from ipaddress import ip_address
+
 import pytest
 
 from examples.playground.history import SimulatedHistory, inspection_of
+from gossipsa.core.model.effects import Report
 from sim.campaigns.standard import prepare_schedule
 from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
 from sim.faults.schedule import parse_schedule
 
 
@@ -54,3 +58,18 @@ def test_isolated_gateway_blames_nobody_once_it_is_back(more):
 
 def test_gateway_whose_charon_still_answers_has_lost_nobody():
     assert Watched("g4 c4; 500 kill g1 +60000").at(10) == ()
+
+
+def test_failover_stays_as_it_was_when_its_new_owner_is_drained():
+    mesh = Watched("g4 c4; 0 service lan; 500 crash g1 +60000")
+    (failover,) = mesh.at(20)
+    (owner,) = failover.to
+    Faults(mesh.cluster).drain(owner)
+    earlier, drain = mesh.at(25)
+    assert (earlier, drain.gateway, drain.planned) == (failover, owner, True)
+    address = failover.addresses[0]
+    (holder,) = mesh.cluster.holders_of(ip_address(address))
+    inspection_of(mesh.cluster.hosts[holder]).note(
+        Report(event="address-held", gateway="g1", detail=address), now_ns=0
+    )
+    assert mesh.at(26)[0] == failover, "a holder that still doubted the dead gateway names that one"
