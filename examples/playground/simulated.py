@@ -8,8 +8,9 @@ from typing import Any
 
 import msgspec
 
-from gossipsa.core.inspection.inspection import Inspection
+from examples.playground.history import SimulatedHistory, inspection_of
 from gossipsa.daemon.admin.admin_client import DaemonRefusedError, DaemonUnreachableError
+from gossipsa.daemon.features.history.entries import with_last_entries
 from gossipsa.errors import GossipsaError
 from sim.engine.virtual_clock import SECOND_NS
 from sim.faults.injector import Faults
@@ -35,6 +36,7 @@ class SimulatedPlayground:
         settings = ClusterSettings(gateways=gateways, clients=clients, packet_interval_ns=_PACKET_INTERVAL_NS)
         self._cluster = Cluster(settings, seed=time.time_ns())
         self._faults = Faults(self._cluster)
+        self._history = SimulatedHistory(self._cluster, unix_s=time.time)
         self._cuts: dict[str, list[Cut]] = {}
         self._island: set[str] = set()
         self._shores: list[Cut] = []
@@ -53,6 +55,7 @@ class SimulatedPlayground:
             begun_s = time.monotonic()
             with self._lock:
                 self._cluster.run_for(int(_STEP_S * SECOND_NS))
+                self._history.step()
             time.sleep(max(0.001, _STEP_S - (time.monotonic() - begun_s)))
 
     def ask(self, op: str, **arguments: Any) -> dict[str, Any]:
@@ -68,6 +71,8 @@ class SimulatedPlayground:
                 answer: object = msgspec.structs.replace(
                     own.process.status(), clients=own.process.client_statuses()
                 )
+            elif op == "history":
+                answer = {"entries": self._history.entries(own.name)}
             else:
                 passes = partial(self._cluster.network.passes, own.name, traffic=Traffic.MESH)
                 answers = {
@@ -80,12 +85,12 @@ class SimulatedPlayground:
 
     def _answer(self, host: Host, op: str, about: str, since: int) -> object:
         assert host.process is not None
-        inspection: Inspection = host.process.core.inspection  # type: ignore[attr-defined]
+        inspection = inspection_of(host)
         now_ns = host.host_clock.now_ns
         match op:
             case "members":
                 inspection.keep_rehearsal(_first(inspection.rehearse(inspection.name)))
-                return host.process.status()
+                return with_last_entries(host.process.status(), self._history.entries(host.name))
             case "unserved":
                 return _first(inspection.unserved())
             case "takeovers":

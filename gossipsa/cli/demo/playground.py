@@ -97,10 +97,13 @@ class DaemonPlayground:
         return {name: tuple(self._acts_of(name)) for name in self._files}
 
     def act(self, action: str, gateway: str) -> None:
+        trio.from_thread.run_sync(self._act, action, gateway, trio_token=self._token)
+
+    def _act(self, action: str, gateway: str) -> None:
         acts = self._acts_of(gateway) if gateway in self._files else {}
-        if action not in acts or self._token is None:
+        if action not in acts:
             raise GossipsaError(f"{action} is not possible for {gateway} in its current state")
-        trio.from_thread.run_sync(acts[action], trio_token=self._token)
+        acts[action]()
 
     def _acts_of(self, name: str) -> dict[str, Callable[[], None]]:
         acts: dict[str, Callable[[], None]] = {}
@@ -121,13 +124,13 @@ class DaemonPlayground:
 
     def _start(self, name: str) -> None:
         assert self._nursery is not None
+        self._rebooting.add(name)
         self._nursery.start_soon(self._keep, name)
 
     def _begin_reboot(self, name: str) -> None:
         assert self._nursery is not None
-        if name in self._running and name not in self._rebooting:
-            self._rebooting.add(name)
-            self._nursery.start_soon(self._reboot, self._running[name])
+        self._rebooting.add(name)
+        self._nursery.start_soon(self._reboot, self._running[name])
 
     async def _reboot(self, gateway: GatewayProcess) -> None:
         try:

@@ -1,8 +1,9 @@
 """The web page of the mesh. Like the commands, it gets its data from a daemon's admin socket.
 
-Start with `server`, which answers HTTP requests with data from `watch`. That module queries the daemon and
-caches the results: `outlook` (the current state), `history` (graphs) and `films` (takeover timelines).
-`client_total` counts clients, `moves` sums up switchovers, and `routine` selects the events to hide.
+Start with `server`, which answers HTTP requests with data from `watch`. That module queries the daemon, each
+time through a `shared_answer`, for `outlook` (the current state), `history` (graphs) and `films` (replays).
+`client_total` counts clients, and `routine` selects the events to hide. The results of failovers and moves
+are those of `gossipsa history`.
 
 `command` is `gossipsa page`, and `assets` has the files that the browser loads.
 """

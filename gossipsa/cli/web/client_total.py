@@ -8,7 +8,8 @@ from gossipsa.status import GatewayStatus, Unserved
 
 _RESTING_ROLES = frozenset({"owner", "replica", "held"})
 _DETECTION_S = 5.0
-"""After a gateway has stopped answering, its clients appear at the standbys within this time."""
+"""After a gateway has stopped answering, its clients appear at the standbys within this time. One that
+returns needs as long to give up those that it no longer has."""
 _VALID_S = 60.0
 
 
@@ -17,19 +18,23 @@ class ClientTotal:
 
     def __init__(self) -> None:
         self._total = 0
-        self._counted_s = self._lost_s = -math.inf
+        self._counted_s = self._changed_s = -math.inf
         self._answering: set[str] = set()
 
     def update(self, statuses: Sequence[GatewayStatus], unserved: Sequence[Unserved], *, now_s: float) -> int:
         """Return the total, given the latest reports and a monotonic time."""
         answering = {status.name for status in statuses}
-        if self._answering - answering:
-            self._lost_s = now_s
+        if self._answering and self._answering != answering:
+            self._changed_s = now_s
         self._answering = answering
-        waiting = sum(sum(causes.values()) for report in unserved for causes in report.counts.values())
+        serving = {status.name for status in statuses if status.served}
+        reports = (
+            causes for each in unserved for owner, causes in each.counts.items() if owner not in serving
+        )
+        waiting = sum(sum(causes.values()) for causes in reports)
         total = sum(status.served for status in statuses) + waiting
         is_changing = (
-            now_s - self._lost_s < _DETECTION_S
+            now_s - self._changed_s < _DETECTION_S
             or any(each.state in UP_STATES and each.name not in answering for each in statuses[0].members)
             or any(status.unconfirmed or status.roles.keys() - _RESTING_ROLES for status in statuses)
         )

@@ -1,17 +1,17 @@
 """Merges the gateways' accounts of each takeover into one timeline, which the page can replay."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 import msgspec
+from msgspec.structs import replace
 
 from gossipsa.cli.inspect.events import phrase
 from gossipsa.plain_text import plain, plural
-from gossipsa.status import ClientCourse, TakeoverAccount
+from gossipsa.status import ClientCourse, Failover, TakeoverAccount
 
-_FEW = 2
-"""In a mesh this small, no second gateway can confirm a failure."""
-_AFTER_S = 0.2
-_LENGTH_S_MAX = 60.0
+FILMS_MAX = 8
+_TOGETHER_S = 15.0
+"""How far the times of a takeover and of its entry in the history may differ, also because of the clocks."""
 
 
 class Moment(msgspec.Struct, frozen=True, array_like=True):
@@ -40,38 +40,66 @@ class Film(msgspec.Struct, frozen=True, kw_only=True):
     gateway: str
     """The dead gateway."""
     begins: float
-    """Unix seconds, by the clock of the host that serves the page."""
+    """Unix seconds."""
     length_s: float
     takers: tuple[str, ...]
     moments: tuple[Moment, ...]
     clients: tuple[Course, ...]
     """In the order in which they were redirected."""
-    untold: int
-    """How many more clients there were, whose times the gateways did not keep."""
-    is_vetoed: bool
-    """True if charon on the gateway still answered, so that its clients stayed there."""
-
-    @property
-    def served(self) -> int:
-        """How many clients another gateway took over."""
-        return sum(course.served_s is not None for course in self.clients)
+    entry: Failover | None = None
+    """The entry of the history. It has the true numbers, also after a restart has erased clients' times."""
 
 
-def make_films(accounts: Iterable[TakeoverAccount], *, gateways: int, now: float) -> tuple[Film, ...]:
+def make_films(accounts: Iterable[TakeoverAccount], *, known: Iterable[Film], now: float) -> list[Film]:
     """One timeline for each takeover that concerned clients, oldest first.
 
     Args:
-        gateways: how many were asked for accounts.
+        known: earlier timelines. They are kept where the gateways no longer know as much.
         now: when the accounts were given, in Unix seconds.
     """
     by_takeover: dict[str, list[TakeoverAccount]] = {}
     for account in accounts:
         by_takeover.setdefault(account.takeover, []).append(account)
-    # An isolated gateway declares all others dead. Ignore failures that no second gateway saw.
-    agreed = (together for together in by_takeover.values() if len(together) > 1 or gateways <= _FEW)
-    films = (_make_film(together, now) for together in agreed)
-    worthy = (film for film in films if film.clients or film.is_vetoed)
-    return tuple(sorted(worthy, key=lambda film: film.begins))
+    films = (*known, *(_make_film(together, now) for together in by_takeover.values()))
+    best = {film.takeover: film for film in sorted(films, key=lambda film: len(film.clients)) if film.clients}
+    return sorted(best.values(), key=lambda film: film.begins)
+
+
+def films_of(entries: Iterable[Failover], films: Sequence[Film]) -> tuple[Film, ...]:
+    """The timelines of these entries of the history, each with the time and duration of its entry."""
+    found = {}
+    for entry in entries:
+        near = (film for film in films if _is_of(film, entry))
+        if film := min(near, key=lambda film: abs(film.begins - entry.time), default=None):
+            found[film.takeover] = _fitted(film, entry)
+    return tuple(found.values())
+
+
+def _is_of(film: Film, entry: Failover) -> bool:
+    is_then = -_TOGETHER_S < entry.time - film.begins < film.length_s + _TOGETHER_S
+    return is_then and film.gateway == entry.gateway
+
+
+def _fitted(film: Film, entry: Failover) -> Film:
+    # A timeline begins much earlier than its entry if charon outlived gossipsa.
+    skipped_s = entry.time - film.begins if entry.time - film.begins > _TOGETHER_S else 0.0
+
+    def fit(at_s: float) -> float:
+        return round(min(max(0.0, at_s - skipped_s), entry.duration_s), 3)
+
+    def fit_course(course: Course) -> Course:
+        times = (course.called_s, course.served_s, course.held_s)
+        called_s, served_s, held_s = (None if at_s is None else fit(at_s) for at_s in times)
+        return Course(called_s, served_s, held_s, course.taker)
+
+    return replace(
+        film,
+        begins=entry.time,
+        length_s=entry.duration_s,
+        moments=tuple(replace(moment, at_s=fit(moment.at_s)) for moment in film.moments),
+        clients=tuple(map(fit_course, film.clients)),
+        entry=entry,
+    )
 
 
 def _make_film(accounts: list[TakeoverAccount], now: float) -> Film:
@@ -102,18 +130,14 @@ def _make_film(accounts: list[TakeoverAccount], now: float) -> Film:
         for account in accounts
         for moment in account.moments
     ]
-    events = {(account.own, moment.event) for account in accounts for moment in account.moments}
     return Film(
         takeover=accounts[0].takeover,
         gateway=accounts[0].gateway,
         begins=round(now - first_s, 3),
-        length_s=_length_s(clients, moments),
+        length_s=max((at_s for course in clients for at_s in _times(course)), default=0.0),
         takers=tuple(standbys),
         moments=tuple(sorted(moments, key=lambda moment: moment.at_s)),
         clients=tuple(sorted(clients, key=_redirect_time)),
-        untold=sum(account.untold for account in accounts),
-        is_vetoed=any(event == "takeover-vetoed" for _, event in events)
-        and not any(event == "takeover-begun" for _, event in events),
     )
 
 
@@ -138,12 +162,6 @@ def _redirect_time(course: Course) -> float:
 
 def _times(course: Course) -> list[float]:
     return [at_s for at_s in (course.called_s, course.served_s, course.held_s) if at_s is not None]
-
-
-def _length_s(clients: list[Course], moments: list[Moment]) -> float:
-    """The time until the last client moved, capped so that a late one does not stretch the replay."""
-    ends = [at_s for course in clients for at_s in _times(course)] or [moment.at_s for moment in moments]
-    return round(min(max(ends, default=0.0) + _AFTER_S, _LENGTH_S_MAX), 3)
 
 
 def _say(event: str, gateway: str, count: int, detail: str) -> str:

@@ -1,25 +1,32 @@
 """The current state of the mesh for the web page: the health summary, and the gateways on the map."""
 
-from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence, Set
 from typing import Literal
 
 import msgspec
 
 from gossipsa.cli.common.outcomes import describe_failover
 from gossipsa.cli.inspect.status_view import remarks_of
-from gossipsa.cli.web.films import Film
 from gossipsa.core.inspection.outages import MOVING
 from gossipsa.daemon.health.client_reasons import count_protected
 from gossipsa.daemon.health.conditions import Condition, Reason, Severity
-from gossipsa.daemon.health.gateway_reasons import reachable_peers
+from gossipsa.daemon.health.gateway_reasons import UP_STATES, reachable_peers
 from gossipsa.daemon.health.summary import Health, State, assess, not_checked_reason
 from gossipsa.findings import named
-from gossipsa.plain_text import plain, plural
-from gossipsa.status import AddressStatus, DrillResult, GatewayStatus, MemberStatus, Unserved, UnservedClient
+from gossipsa.plain_text import plain
+from gossipsa.status import (
+    AddressStatus,
+    DrillResult,
+    Failover,
+    GatewayStatus,
+    MemberStatus,
+    Unserved,
+    UnservedClient,
+)
 
 type Level = Literal["well", "warning", "problem"]
 
+_RESULTS_MAX = 20
 _LEVELS: dict[State, Level] = {State.HEALTHY: "well", State.DEGRADED: "warning", State.CRITICAL: "problem"}
 
 
@@ -38,6 +45,7 @@ class Last(msgspec.Struct, frozen=True, array_like=True):
     time: float
     """Unix seconds."""
     text: str
+    planned: bool
 
 
 class GatewayView(msgspec.Struct, frozen=True, kw_only=True):
@@ -76,7 +84,8 @@ class Outlook(msgspec.Struct, frozen=True, kw_only=True):
     """The health state: `well` is healthy, `warning` is degraded, and `problem` is critical."""
     title: str
     lines: tuple[Line, ...]
-    last: Last | None
+    latest: tuple[Last, ...]
+    """The last failover, and the last planned move if that was later."""
     unserved: tuple[UnservedClient, ...]
     """A sample of the clients that have no owner."""
     gateways: tuple[GatewayView, ...]
@@ -87,9 +96,7 @@ class Outlook(msgspec.Struct, frozen=True, kw_only=True):
     drills: tuple[DrillResult, ...] = ()
     """The latest failover drills of all gateways."""
     results: tuple[Last, ...] = ()
-    """The recent failovers and planned moves, with the times at which they ended, oldest first."""
-    recorded: Last | None = None
-    """The last entry of the failover history, which outlasts restarts."""
+    """The latest entries of the failover history, oldest first."""
 
 
 def look_out(
@@ -97,9 +104,9 @@ def look_out(
     *,
     silent: Sequence[str],
     unserved: Iterable[Unserved],
-    films: Sequence[Film],
+    entries: Sequence[Failover] = (),
+    vetoed: Set[str] = frozenset(),
     not_asked: int = 0,
-    moves: Iterable[Last] = (),
     total: int = 0,
 ) -> Outlook:
     """Combine the gateways' reports.
@@ -107,8 +114,9 @@ def look_out(
     Args:
         statuses: of the gateway that was asked, followed by all others that answered.
         silent: gateways that did not answer.
+        entries: the failover history.
+        vetoed: the dead gateways whose charon still answers.
         not_asked: how many gateways were skipped, because the mesh is too large to ask all.
-        moves: the results of planned moves.
         total: see `assess`.
     """
     own = statuses[0]
@@ -121,29 +129,26 @@ def look_out(
         unchecked=_unchecked(own, silent, not_asked),
         total=total,
     )
-    latest = {film.gateway: film for film in films}
-    vetoed = {name for name, film in latest.items() if film.is_vetoed}
-    failovers = [Last(film.begins + film.length_s, _describe_last(film).text) for film in films]
+    latest = dict.fromkeys(map(_result, filter(None, (own.last_failover, own.last_move))))
     return Outlook(
         gateway=own.name,
         mesh=own.identity.mesh,
         level=_LEVELS[health.state],
         title=plain(health.summary),
         lines=tuple(_line(reason, vetoed) for reason in health.reasons),
-        last=_describe_last(films[-1]) if films else None,
+        latest=tuple(latest),
         unserved=_named(reports),
         gateways=tuple(_gateways(statuses, health)),
         addresses=_addresses(statuses),
         health=health,
         drills=tuple(drill for status in statuses for drill in status.drills),
-        recorded=Last(own.last_move.time, describe_failover(own.last_move)) if own.last_move else None,
-        results=tuple(sorted((*failovers, *moves), key=lambda result: result.time)),
+        results=tuple(map(_result, entries[-_RESULTS_MAX:])),
     )
 
 
 def _unchecked(own: GatewayStatus, silent: Sequence[str], not_asked: int) -> Iterator[Reason]:
     for member in own.members:
-        if member.state == "alive" and member.name in silent:
+        if member.state in UP_STATES and member.name in silent:
             cause = "did not report its clients: it is slow, or sent an invalid answer"
             yield not_checked_reason(member.name, cause, "run `gossipsa status` there")
     if not_asked:
@@ -151,7 +156,7 @@ def _unchecked(own: GatewayStatus, silent: Sequence[str], not_asked: int) -> Ite
         yield not_checked_reason("", cause, "use the metrics of each gateway")
 
 
-def _line(reason: Reason, vetoed: set[str]) -> Line:
+def _line(reason: Reason, vetoed: Set[str]) -> Line:
     text = f"{named(reason.gateways)}: {reason.cause}" if reason.gateways else reason.cause
     remedy = reason.remedy
     if reason.condition is Condition.GATEWAY_DOWN and (serving := sorted(vetoed & set(reason.gateways))):
@@ -161,20 +166,8 @@ def _line(reason: Reason, vetoed: set[str]) -> Line:
     return Line(level, plain(text), plain(remedy), reason.severity)
 
 
-def _describe_last(film: Film) -> Last:
-    if film.is_vetoed:
-        text = f"gossipsa on {film.gateway} stopped answering, but charon kept serving the clients"
-    else:
-        owners = Counter(film.takers[each.taker] for each in film.clients if each.served_s is not None)
-        where = ", ".join(f"{count} to {name}" for name, count in owners.most_common())
-        ends = [each.served_s for each in film.clients if each.served_s is not None]
-        clients = plural(len(film.clients), "client")
-        text = f"{film.gateway} was declared dead, and {film.served} of {clients} failed over"
-        if ends:
-            text += f" within {max(ends):.1f} s ({where})"
-        if film.untold:
-            text += "; further clients were not recorded"
-    return Last(film.begins, plain(text))
+def _result(entry: Failover) -> Last:
+    return Last(entry.time, describe_failover(entry), entry.planned)
 
 
 def _addresses(statuses: Sequence[GatewayStatus]) -> tuple[AddressStatus, ...]:

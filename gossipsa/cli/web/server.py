@@ -142,7 +142,7 @@ class PageServer(ThreadingTCPServer):
         while not stopped.is_set():
             # If the daemon does not answer, the history records that.
             with suppress(GossipsaError):
-                self.watch.outlook()
+                self.watch.sample()
             stopped.wait(_SAMPLING_S)
 
     def process_request(self, request: Any, client_address: Any) -> None:
@@ -193,6 +193,8 @@ class _Handler(BaseHTTPRequestHandler):
         headers = {**_HEADERS, "Content-Type": kind, "Content-Length": str(len(body))}
         for name, value in headers.items():
             self.send_header(name, value)
+        if status is HTTPStatus.FOUND:
+            self.send_header("Location", f"/{self.server.key}/")
         if status is HTTPStatus.METHOD_NOT_ALLOWED:
             self.send_header("Allow", "GET")
         self.end_headers()
@@ -213,6 +215,9 @@ class _Handler(BaseHTTPRequestHandler):
                 "The access key in this URL is missing or out of date. Open the full URL that "
                 "`gossipsa page` printed. The key changes each time the command starts.",
             )
+        if target.path == f"/{key}":
+            # The page's other URLs are relative.
+            raise _RefusedError(HTTPStatus.FOUND, "The page's URL ends with a slash.")
         return "/".join(rest).strip("/") or "index.html", parse_qs(target.query)
 
     def _get(self, path: str, query: dict[str, list[str]]) -> tuple[str, bytes]:

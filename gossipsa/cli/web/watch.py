@@ -1,14 +1,15 @@
 """Queries a daemon for the web page. All browsers share each answer, for at least a second."""
 
-import threading
+import re
 import time
 from collections import deque
 from collections.abc import Callable
-from contextlib import suppress
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from gossipsa.cli.common.mesh_answers import MeshAnswers
 from gossipsa.cli.common.times import now_s
@@ -17,24 +18,29 @@ from gossipsa.cli.inspect.event_stream import EventStream
 from gossipsa.cli.inspect.events import phrase
 from gossipsa.cli.inspect.found_client import put_together
 from gossipsa.cli.web.client_total import ClientTotal
-from gossipsa.cli.web.films import Film, make_films
+from gossipsa.cli.web.films import FILMS_MAX, Film, films_of, make_films
 from gossipsa.cli.web.history import History, Sample, sample_of
-from gossipsa.cli.web.moves import Moves
 from gossipsa.cli.web.outlook import Outlook, look_out
 from gossipsa.cli.web.routine import is_routine
-from gossipsa.daemon.admin.admin_client import DaemonRefusedError
+from gossipsa.cli.web.shared_answer import SharedAnswer
+from gossipsa.daemon.admin.gateway_answers import TakeoversAnswer
 from gossipsa.daemon.events.event_catalogue import level_of
 from gossipsa.daemon.events.event_details import detail_in_words
+from gossipsa.daemon.features.history.entries import FailoverHistory
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain
-from gossipsa.status import ClientStatus, GatewayStatus, TakeoverAccount, Unserved
+from gossipsa.status import ClientStatus, Failover, GatewayStatus, Happening, Unserved
 
 type Ask = Callable[..., dict[str, Any]]
 """Sends an admin request, given its name and arguments, and returns the answer. Raises GossipsaError."""
 
-_INTERVAL_S = 1.0
-_OLD_S = 30.0
-"""A takeover that is older than this rarely changes, so it is queried less often."""
+_INTERVAL_S = 2.0
+_CLIENTS_PER_S = 250
+"""How many clients the daemon has to describe for the page, on average."""
+_ENTRIES_S = 5.0
+_TIMELINES_KEPT = 32
+_IDENTITIES_KEPT = 65_536
+_WITH_PORT = re.compile(r"([\d.]+|\[[\da-f:.]+\]):\d+", re.IGNORECASE)
 _EVENTS_KEPT = 500
 _LEVELS = {10: "info", 20: "info", 30: "warning", 40: "problem"}
 
@@ -75,29 +81,14 @@ class ClientRow(msgspec.Struct, frozen=True, array_like=True):
     """None for a client of another gateway: only the owner knows."""
 
 
-class _Kept[T]:
-    """Caches an answer for an interval."""
+class ClientList(msgspec.Struct, frozen=True):
+    """The clients that the queried gateway serves, or has copies of."""
 
-    def __init__(self, find: Callable[[], T], interval_s: float = _INTERVAL_S) -> None:
-        self._find = find
-        self._interval_s = interval_s
-        self._lock = threading.Lock()
-        self._due_s = 0.0
-        self._found: T | None = None
-
-    def expire(self) -> None:
-        """Make the next `get` fetch a new answer."""
-        self._due_s = 0.0
-
-    def get(self) -> T:
-        with self._lock:
-            begun_s = time.monotonic()
-            if self._found is None or begun_s >= self._due_s:
-                self._found = self._find()
-                # A slow query must not keep the daemon busy for more than half of the time.
-                ended_s = time.monotonic()
-                self._due_s = max(begun_s + self._interval_s, ended_s + (ended_s - begun_s))
-            return self._found
+    time: float
+    """When they were listed, in Unix seconds."""
+    interval_s: float
+    """The time until the next list."""
+    rows: tuple[ClientRow, ...]
 
 
 class MeshWatch:
@@ -105,20 +96,33 @@ class MeshWatch:
 
     def __init__(self, ask: Ask) -> None:
         self._ask = ask
-        self._outlook = _Kept(self._look_out_and_record)
+        self._size = 0
+        """The most clients and copies that any gateway has."""
+        self._outlook = SharedAnswer(self._look_out_and_record)
         self._history = History()
-        self._films = _Kept(self._make_films, interval_s=_OLD_S)
-        self._seen: frozenset[tuple[str, str, str]] = frozenset()
-        """Each gateway's view of each other gateway: observer, member and state."""
-        self._filmed = 0.0
-        """When the latest takeover began."""
-        self._clients = _Kept(self._list_clients, interval_s=5.0)
+        self._entries: tuple[Failover, ...] = ()
+        self._last_entries: object = None
+        self._entries_due_s = 0.0
+        self._films = SharedAnswer(self._make_films, self._interval_s)
+        self._timelines: list[Film] = []
+        self._filmed: tuple[Failover, ...] = ()
+        self._unfilmed: tuple[Failover, ...] = ()
+        self._clients = SharedAnswer(self._list_clients, self._interval_s)
         self._stream = EventStream(partial(ask, "events"))
         self._events: deque[PageEvent] = deque(maxlen=_EVENTS_KEPT)
-        self._news = _Kept(self._hear_news)
+        self._news = SharedAnswer(self._hear_news)
         self._number = 0
-        self._moves = Moves()
+        self._identities: dict[str, str] = {}
+        """By client ID. A standby's events do not name a client that it has never served."""
+        self._vetoed: frozenset[str] = frozenset()
+        """The dead gateways whose charon still answers."""
         self._total = ClientTotal()
+
+    def sample(self) -> None:
+        """Record what the gateways may have forgotten by the time a browser asks."""
+        self.outlook()
+        self._news.get()
+        self.films()
 
     def outlook(self) -> Outlook:
         """The health summary and the gateways."""
@@ -132,20 +136,25 @@ class MeshWatch:
         """The recent takeovers, oldest first."""
         return self._films.get()
 
-    def clients(self) -> tuple[ClientRow, ...]:
-        """The clients that the queried gateway serves, or has copies of."""
+    def clients(self) -> ClientList:
         return self._clients.get()
 
     def events(self, after: int) -> list[PageEvent]:
         """The events with a number above `after`, oldest first."""
         self._news.get()
-        return [event for event in tuple(self._events) if event.number > after]
+        return [
+            replace(event, client=self._identities.get(event.client, event.client[:12]))
+            for event in tuple(self._events)
+            if event.number > after
+        ]
 
     def explain(self, text: str) -> dict[str, Any]:
         """What all gateways know about the clients with this identity, ID or address."""
-        answers = msgspec.convert(self._ask("explain", about=text), MeshAnswers)
+        asked, endpoint = now_s(), _WITH_PORT.fullmatch(text)
+        answers = msgspec.convert(self._ask("explain", about=endpoint[1] if endpoint else text), MeshAnswers)
         clients = [
             {
+                "row": client.status and _row(client.status),
                 "headline": plain(headline(client)),
                 "particulars": [
                     (label, plain(each)) for label, each in particulars(client, with_values=False)
@@ -162,8 +171,15 @@ class MeshWatch:
                 ],
             }
             for client in put_together(answers)
+            if not endpoint or (client.status and client.status.remote == text.lower())
         ]
-        return {"clients": clients, "asked": [*answers.answers], "silent": [*answers.silent]}
+        return {
+            "time": asked,
+            "interval_s": self._interval_s(),
+            "clients": clients,
+            "asked": [*answers.answers],
+            "silent": [*answers.silent],
+        }
 
     def _look_out_and_record(self) -> Outlook:
         try:
@@ -174,46 +190,49 @@ class MeshWatch:
         self._history.add(sample_of(outlook, now=now_s()))
         return outlook
 
+    def _interval_s(self) -> float:
+        """The time between two queries whose cost for the daemon grows with the number of clients."""
+        return max(_INTERVAL_S, self._size / _CLIENTS_PER_S)
+
     def _look_out(self) -> Outlook:
-        answers = msgspec.convert(self._ask("members"), MeshAnswers)
-        unserved = self._ask("unserved")["answers"].values()
+        # Each query waits for a gateway that has just failed, so they run side by side.
+        with ThreadPoolExecutor(1) as pool:
+            unserved = pool.submit(self._ask, "unserved")
+            answers = msgspec.convert(self._ask("members"), MeshAnswers)
         statuses = [msgspec.convert(answer, GatewayStatus) for answer in answers.answers.values()]
-        seen = frozenset((each.name, other.name, other.state) for each in statuses for other in each.members)
-        if seen != self._seen or now_s() - self._filmed < _OLD_S:
-            self._seen = seen
-            self._films.expire()
-        with suppress(DaemonRefusedError):
-            self._news.get()
-        reports = [msgspec.convert(answer, Unserved) for answer in unserved]
+        reports = [msgspec.convert(answer, Unserved) for answer in unserved.result()["answers"].values()]
+        self._size = max(sum(status.roles.values()) for status in statuses)
+        last_entries = (statuses[0].last_failover, statuses[0].last_move)
+        if last_entries != self._last_entries or time.monotonic() >= self._entries_due_s:
+            self._entries = msgspec.convert(self._ask("history"), FailoverHistory).entries
+            self._last_entries, self._entries_due_s = last_entries, time.monotonic() + _ENTRIES_S
         return look_out(
             statuses,
             silent=answers.silent,
             unserved=reports,
-            films=self.films(),
+            entries=self._entries,
+            vetoed=self._vetoed,
             not_asked=answers.not_asked,
-            moves=self._moves.results(),
             total=self._total.update(statuses, reports, now_s=time.monotonic()),
         )
 
     def _make_films(self) -> tuple[Film, ...]:
-        try:
+        """Ask for the timelines once after each failover, so that the query does not compete with it."""
+        entries = tuple(each for each in self._entries if not each.planned)[-FILMS_MAX:]
+        is_over = entries == self._unfilmed or not any(each.unconfirmed for each in entries)
+        self._unfilmed = entries
+        if is_over and entries != self._filmed:
             answers = self._ask("takeovers")["answers"].values()
-        except DaemonRefusedError:
-            return ()
-        accounts = (account for answer in answers for account in answer["takeovers"])
-        films = make_films(
-            [msgspec.convert(account, TakeoverAccount) for account in accounts],
-            gateways=len(answers),
-            now=now_s(),
-        )
-        self._filmed = films[-1].begins if films else 0.0
-        return films
+            accounts = (each for it in answers for each in msgspec.convert(it, TakeoversAnswer).takeovers)
+            self._timelines = make_films(accounts, known=self._timelines, now=now_s())[-_TIMELINES_KEPT:]
+            self._filmed = entries
+        return films_of(entries, self._timelines)
 
     def _hear_news(self) -> bool:
         """Fetch new events. Routine events about single clients are skipped, as there may be thousands."""
         news, _ = self._stream.more()
         for unix_s, event in news:
-            self._moves.note(unix_s, event)
+            self._note(event)
             level = _LEVELS.get(level_of(event.event), "info")
             if event.client and level == "info":
                 continue
@@ -228,7 +247,7 @@ class MeshWatch:
                     own=event.own,
                     event=event.event,
                     text=plain(f"{text} ({detail})" if detail else text),
-                    client=plain(event.identity or event.client[:12]),
+                    client=event.client,
                     takeover=event.takeover,
                     gateway=event.gateway,
                     routine=is_routine(event, level),
@@ -236,21 +255,34 @@ class MeshWatch:
             )
         return True
 
-    def _list_clients(self) -> tuple[ClientRow, ...]:
+    def _note(self, event: Happening) -> None:
+        if event.identity:
+            self._identities[event.client] = plain(event.identity)
+            if len(self._identities) > _IDENTITIES_KEPT:
+                del self._identities[next(iter(self._identities))]
+        if event.event == "takeover-vetoed":
+            self._vetoed |= {event.gateway}
+        elif event.event in ("takeover-begun", "gateway-alive", "gateway-restarted"):
+            self._vetoed -= {event.gateway}
+
+    def _list_clients(self) -> ClientList:
+        listed = now_s()
         clients = msgspec.convert(self._ask("status")["clients"], tuple[ClientStatus, ...])
-        return tuple(
-            ClientRow(
-                client.client,
-                plain(client.identity),
-                ", ".join(client.virtual_addresses),
-                client.remote,
-                client.owner,
-                ", ".join(client.replicas),
-                _trouble(client),
-                False if client.nat == "closed" else client.movable,
-            )
-            for client in clients
-        )
+        self._size = max(self._size, len(clients))
+        return ClientList(listed, self._interval_s(), tuple(map(_row, clients)))
+
+
+def _row(client: ClientStatus) -> ClientRow:
+    return ClientRow(
+        client.client,
+        plain(client.identity),
+        ", ".join(client.virtual_addresses),
+        client.remote,
+        client.owner,
+        ", ".join(client.replicas),
+        _trouble(client),
+        False if client.nat == "closed" else client.movable,
+    )
 
 
 def _trouble(client: ClientStatus) -> str:

@@ -88,7 +88,7 @@ def assess(
         unserved: all gateways' reports about the clients of dead gateways; None if they were not asked.
         findings: fresh results of `gossipsa doctor`. They replace the statuses' findings and faults.
         unchecked: what the caller could not check: see `not_checked_reason`.
-        total: the clients to count in the summary line, if some are between two gateways.
+        total: the clients to count in the summary line, if some are between two gateways, or at both.
     """
     statuses = () if status is None else (status, *(others or ()))
     if findings is None:
@@ -120,7 +120,7 @@ def assess(
         ),
         reasons=reasons,
     )
-    return replace(health, summary=_summary(health, status, max(total, health.clients)))
+    return replace(health, summary=_summary(health, status, total or health.clients))
 
 
 def status_reasons(
@@ -254,7 +254,8 @@ def _clients(health: Health, total: int) -> str:
         return f"no {noun}"
     unproven = f", {health.unproven} relying on an unproven redirect" if health.unproven else ""
     if health.unprotected:
-        return f"{health.unprotected} of {total} {noun} unprotected{unproven}"
-    unconfirmed = health.clients - health.protected
+        return f"{min(health.unprotected, total)} of {total} {noun} unprotected{unproven}"
+    protected = min(health.protected, total)
+    unconfirmed = min(health.clients, total) - protected
     note = f" ({unconfirmed} not confirmed yet)" if unconfirmed else ""
-    return f"{health.protected - health.unproven} of {total} {noun} protected{note}{unproven}"
+    return f"{max(0, protected - health.unproven)} of {total} {noun} protected{note}{unproven}"

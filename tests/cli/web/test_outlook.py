@@ -2,26 +2,22 @@
 
 import msgspec
 
-from gossipsa.cli.web.films import make_films
 from gossipsa.cli.web.history import WINDOW_S, History, Sample, sample_of
 from gossipsa.cli.web.outlook import Outlook, look_out
 from gossipsa.daemon.health.summary import State, assess
 from gossipsa.status import (
-    ClientCourse,
     GatewayStatus,
     Rehearsal,
-    TakeoverAccount,
-    TakeoverMoment,
     Unserved,
     UnservedClient,
 )
 from tests.cli.web.told_mesh import ToldMesh
 
 
-def outlook(mesh: ToldMesh, *, silent=(), unserved=(), films=(), **own: object) -> Outlook:
+def outlook(mesh: ToldMesh, *, silent=(), unserved=(), **own: object) -> Outlook:
     statuses = [mesh.status(name) for name in mesh.alive if name not in silent]
     statuses[0] = msgspec.structs.replace(statuses[0], **own)
-    return look_out(statuses, silent=silent, unserved=unserved, films=films)
+    return look_out(statuses, silent=silent, unserved=unserved)
 
 
 def waiting(why: str, count: int = 1) -> Unserved:
@@ -107,38 +103,22 @@ def test_partition_between_two_others_is_seen() -> None:
         for member in statuses[1].members
     )
     statuses[1] = msgspec.structs.replace(statuses[1], members=members)
-    told = look_out(statuses, silent=(), unserved=(), films=())
+    told = look_out(statuses, silent=(), unserved=())
     assert {each.name: each.remarks for each in told.gateways}["dublin"] == ("declared dead by brussels",)
     assert (told.level, told.lines[0].text[:13]) == ("warning", "dublin: is up")
 
 
-def account(own: str, courses: list[ClientCourse], *events: str) -> TakeoverAccount:
-    moments = tuple(TakeoverMoment(ago_s=10.0 - index, event=event) for index, event in enumerate(events))
-    return TakeoverAccount(
-        takeover="dublin-1", gateway="dublin", own=own, moments=moments, clients=tuple(courses)
-    )
-
-
-def test_film_has_each_client_at_the_gateway_that_got_furthest() -> None:
-    first = account(
-        "a", [ClientCourse("1", 8.0, None, 3.0), ClientCourse("2", 8.0, 7.5, None)], "gateway-failed"
-    )
-    second = account("b", [ClientCourse("1", 2.5, 2.0, None)], "gateway-failed", "takeover-begun")
-    (film,) = make_films([first, second], gateways=4, now=1_000.0)
-    assert (film.begins, film.takers, film.served, film.is_vetoed) == (990.0, ("a", "b"), 2, False)
-    assert [(each.called_s, each.served_s, film.takers[each.taker]) for each in film.clients] == [
-        (2.0, 2.5, "a"),
-        (7.5, 8.0, "b"),
+def test_planned_move_does_not_hide_the_last_failover() -> None:
+    mesh = ToldMesh(dead=("dublin",))
+    (failover,) = mesh.entries
+    move = msgspec.structs.replace(failover, planned=True, cause="failback")
+    assert [each.planned for each in outlook(mesh, last_failover=failover, last_move=move).latest] == [
+        False,
+        True,
     ]
-    told = outlook(ToldMesh(dead=("dublin",)), films=[film])
-    assert told.last is not None
-    assert "2 of 2 clients failed over within 8.0 s" in told.last.text
+    assert len(outlook(mesh, last_failover=failover, last_move=failover).latest) == 1
 
 
-def test_clients_that_stay_with_a_living_charon_are_no_failover() -> None:
-    vetoed = account("a", [], "gateway-failed", "takeover-vetoed")
-    (film,) = make_films([vetoed], gateways=2, now=1_000.0)
-    assert make_films([vetoed], gateways=4, now=1_000.0) == (), "only one believed it: it was cut off itself"
-    told = outlook(ToldMesh(dead=("dublin",)), films=[film])
-    assert "charon still answered on dublin, so the clients stayed there" in told.lines[0].text
-    assert make_films([account("a", [], "gateway-failed")], gateways=2, now=1_000.0) == ()
+def test_suspected_gateway_that_does_not_answer_is_not_healthy() -> None:
+    mesh = ToldMesh()
+    assert outlook(mesh, silent=("dublin",), **states(mesh, "suspect")).level == "warning"

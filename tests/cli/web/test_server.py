@@ -2,6 +2,7 @@
 
 import json
 import re
+import threading
 from http.client import HTTPConnection
 from importlib.resources import files
 from typing import Any
@@ -100,7 +101,7 @@ def test_names_come_as_text_and_keys_not_at_all() -> None:
         assert outlook["title"].startswith("Critical: clients without service")
         assert [sample["state"] for sample in read(server, "history?after=0")][:1] == ["critical"]
         assert HOSTILE in {client["identity"] for client in outlook["unserved"]}
-        assert any(HOSTILE in row for row in read(server, "clients"))
+        assert any(HOSTILE in row for row in read(server, "clients")["rows"])
         (film,) = read(server, "films")
         assert (film["gateway"], len(film["clients"])) == ("edinburgh", 40)
         (found,) = read(server, "client?about=client-0001%40example.org")["clients"]
@@ -117,6 +118,26 @@ def test_daemon_that_does_not_answer_is_said() -> None:
     with served(refuse) as server:
         status, text, _ = ask(server, f"/{KEY}/outlook")
     assert (status, json.loads(text)) == (503, {"error": "no gossipsa answers members"})
+
+
+def test_daemon_that_hangs_does_not_hang_the_server(monkeypatch) -> None:
+    monkeypatch.setattr("gossipsa.cli.web.shared_answer.PATIENCE_S", 0.1)
+    resumed = threading.Event()
+
+    def hang(op: str, **arguments: object) -> dict[str, Any]:
+        resumed.wait()
+        return ToldMesh().ask(op, **arguments)
+
+    with served(hang) as server:
+        status, text, _ = ask(server, f"/{KEY}/outlook")
+        resumed.set()
+    assert (status, "the daemon has not answered" in text) == (503, True)
+
+
+def test_url_without_its_final_slash_leads_to_the_page() -> None:
+    with served(ToldMesh().ask) as server:
+        status, _, headers = ask(server, f"/{KEY}")
+    assert (status, headers["Location"]) == (302, f"/{KEY}/")
 
 
 @pytest.mark.parametrize(

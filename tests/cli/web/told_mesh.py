@@ -1,9 +1,11 @@
 """A mesh as its gateways would tell of it: answers of an admin socket, without any daemon."""
 
+import time
 from typing import Any
 
 import msgspec
 
+from gossipsa.daemon.features.history.entries import with_last_entries
 from gossipsa.findings import Check, warning
 from gossipsa.status import (
     AddressStatus,
@@ -11,6 +13,7 @@ from gossipsa.status import (
     ClientExplanation,
     ClientStatus,
     CopyStatus,
+    Failover,
     GatewayStatus,
     Happening,
     IdentityStatus,
@@ -52,9 +55,27 @@ class ToldMesh:
         self.sites = sites
         self.names, self.clients, self.dead, self.held, self.findings = names, clients, dead, held, findings
         self.alive = tuple(name for name in names if name not in dead)
+        self.entries = [
+            Failover(
+                time=time.time() - 49.6,
+                duration_s=1.04,
+                planned=False,
+                cause="stopped answering",
+                gateway=gateway,
+                to=dict.fromkeys(self.alive, clients // len(self.alive)),
+                addresses=(),
+                moved=clients - held,
+                lost=held,
+                lost_is_complete=True,
+                unconfirmed=0,
+            )
+            for gateway in dead
+        ]
 
     def ask(self, op: str, **arguments: Any) -> dict[str, Any]:
         """As over the admin socket of the first living gateway."""
+        if op == "history":
+            return {"entries": msgspec.to_builtins(self.entries)}
         if op == "status":
             status = msgspec.structs.replace(self.status(self.alive[0]), clients=self._clients())
             told: Any = msgspec.to_builtins(status)
@@ -64,7 +85,7 @@ class ToldMesh:
     def _answer(self, name: str, op: str, about: str = "", since: dict[str, int] | None = None) -> object:
         match op:
             case "members":
-                answer: object = self.status(name)
+                answer: object = with_last_entries(self.status(name), self.entries)
             case "unserved":
                 answer = self._unserved(name)
             case "takeovers":
@@ -218,7 +239,9 @@ class ToldMesh:
         return events
 
     def _explain(self, name: str, about: str) -> list[ClientExplanation]:
-        found = [client for client in self._clients() if about in (client.identity, client.client)]
+        found = [
+            it for it in self._clients() if about in (it.identity, it.client, it.remote.partition(":")[0])
+        ]
         return [
             ClientExplanation(
                 own=name,

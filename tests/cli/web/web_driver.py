@@ -21,7 +21,7 @@ _ARGUMENTS = (
     "--disable-component-update",
     "--disable-sync",
 )
-_KEYS = {"Tab": "\ue004", "Enter": "\ue007", "Home": "\ue011", "Right": "\ue014"}
+_KEYS = {"Tab": "\ue004", "Enter": "\ue007", "Home": "\ue011", "Right": "\ue014", "Down": "\ue015"}
 
 
 class Browser:
@@ -51,6 +51,20 @@ class Browser:
         actions = [{"type": kind, "value": key} for key in strokes for kind in ("keyDown", "keyUp")]
         source = {"type": "key", "id": "keyboard", "actions": actions}
         self._ask("POST", f"{self._session}/actions", {"actions": [source]})
+
+    def double_click(self, selector: str) -> None:
+        element = self.run("return document.querySelector(arguments[0])", selector)
+        self.run("arguments[0].scrollIntoView({block: 'center'})", element)
+        click = [{"type": kind, "button": 0} for kind in ("pointerDown", "pointerUp")]
+        actions = [{"type": "pointerMove", "origin": element, "x": 0, "y": 0}, *click, *click]
+        self._ask(
+            "POST",
+            f"{self._session}/actions",
+            {"actions": [{"type": "pointer", "id": "mouse", "actions": actions}]},
+        )
+
+    def hide(self) -> None:
+        self._ask("POST", f"{self._session}/window/minimize", {})
 
     def until(self, condition: str, *arguments: object) -> Any:
         """Waits for an expression to be true, and returns it."""

@@ -1,43 +1,56 @@
 // The client list, and the details of one client from all gateways.
-import { $, clock, get, keepList, make, plural, row, write } from "./dom.js";
+import { $, OLD_S, clock, duration, get, keepList, make, patch, plural, row, serverNow, write } from "./dom.js";
 
 const SHOWN = 200;
 const LABELS = ["Client", "Virtual IP", "Remote address", "Owner", "Replicas", "Protected"];
 
-let clients = [];
-let source = "this gateway";
-let dueAt = 0;
+let list = null; // The server's last list, and the gateway that it is from.
+let search = null; // What all gateways are asked about, with their last answer.
+let isInView = false;
 
-// Listing costs the daemon time for each client, so a long list is refreshed less often.
+// Each answer costs the daemon time for every client. It is refreshed only while it is on the screen.
+const isDue = (answer) => isInView && serverNow() >= answer.time + answer.interval_s;
+
 export async function loadClients(gateway) {
-  if (Date.now() < dueAt && (gateway ?? source) === source) return;
-  source = gateway ?? source;
-  try {
-    clients = (await get("clients")).map(([id, identity, addresses, remote, owner, replicas, trouble, isProtected]) => ({
-      id, isProtected, cells: [identity || id.slice(0, 12), addresses, remote, owner, replicas, protection(isProtected, trouble)],
-    }));
-    const rank = (client) => (client.isProtected === false ? 0 : client.isProtected ? 1 : 2);
-    clients.sort((a, b) => rank(a) - rank(b) || (a.cells[0] < b.cells[0] ? -1 : 1));
-    dueAt = Date.now() + Math.max(5000, 5 * clients.length);
-    showClients();
-  } catch (error) {
-    write($("clients-says"), `▲ The list is out of date: ${error.message}`);
+  if (list?.gateway === gateway && !isDue(list)) return;
+  const answer = await get("clients").catch(() => null);
+  if (answer === null || (answer.time === list?.time && list.gateway === gateway)) return;
+  const rank = (client) => (client.isProtected === false ? 0 : client.isProtected ? 1 : 2);
+  const clients = answer.rows.map(clientOf).sort((a, b) => rank(a) - rank(b) || (a.cells[0] < b.cells[0] ? -1 : 1));
+  list = { time: answer.time, interval_s: answer.interval_s, gateway, clients };
+  showClients();
+}
+
+export function showAges() {
+  for (const [id, answer] of [["clients-age", list], ["found-age", search?.answer]]) {
+    const ageS = answer ? serverNow() - answer.time : 0;
+    write($(id), ageS > OLD_S ? `▲ As of ${clock(answer.time)}, ${duration(ageS)} ago. This may have changed.` : "");
   }
 }
+
+const clientOf = ([id, identity, addresses, remote, owner, replicas, trouble, isProtected]) => (
+  { id, isProtected, cells: [identity || id.slice(0, 12), addresses, remote, owner, replicas, protection(isProtected, trouble)] });
 
 function protection(isProtected, trouble) {
   if (isProtected === null) return "select to check";
   return isProtected ? "yes" : `no${trouble && ` (${trouble})`}`;
 }
 
-function showClients() {
+// The clients that match the text, including those that only other gateways know.
+function matching() {
   const text = $("find-text").value.trim().toLowerCase();
-  const chosen = clients.filter(({ id, cells }) => id.startsWith(text) || cells.some((cell) => cell.toLowerCase().includes(text)));
+  const listed = (list?.clients ?? []).filter(({ id, cells }) => id.startsWith(text) || cells.some((cell) => cell.toLowerCase().includes(text)));
+  const found = (search?.answer?.clients ?? []).filter((each) => each.row).map((each) => clientOf(each.row));
+  return [...new Map([...listed, ...found].map((client) => [client.id, client])).values()];
+}
+
+function showClients() {
+  const chosen = matching();
   keepList($("clients"), chosen.slice(0, SHOWN), (client) => client.id, ({ id }) => {
     const line = row(LABELS.map(() => [""]));
     LABELS.forEach((label, index) => { line.children[index].dataset.label = label; });
-    const button = make("button", "", { type: "button", className: "link" });
-    button.addEventListener("click", () => explain(id));
+    const button = make("button", "", { type: "button", className: "link", tabIndex: -1 });
+    button.addEventListener("click", () => explain(id, true));
     line.firstChild.append(button);
     return line;
   }, (line, { cells: [name, ...others], isProtected }) => {
@@ -46,16 +59,15 @@ function showClients() {
     others.forEach((cell, index) => write(line.children[index + 1], cell || "–"));
   });
   $("clients-table").hidden = !chosen.length;
-  const matches = text ? ` Matches: ${chosen.length}.` : "";
+  const matches = $("find-text").value.trim() && (chosen.length || !search?.answer?.clients.length) ? ` Matches: ${chosen.length}.` : "";
   const more = chosen.length > SHOWN ? ` The first ${SHOWN} are shown.` : "";
-  write($("clients-says"), `${source} serves or has a copy of ${plural(clients.length, "client")}.${matches}${more}`
-    + " To find any other client, enter its full identity or address and search all gateways.");
+  write($("clients-says"), !list ? "" : `${list.gateway} serves or has a copy of ${plural(list.clients.length, "client")}.${matches}${more}`
+    + " To find any other client, enter its full identity or address and search all gateways."
+    + " In the table, the arrow keys select a client.");
 }
 
 function account(client) {
-  const article = make("article", undefined, { className: "account" });
-  article.append(make("h3", client.headline));
-  for (const [text, isWarning] of client.prospects) article.append(make("p", isWarning ? `▲ ${text}` : text));
+  const prospects = client.prospects.map(([text, isWarning]) => make("p", isWarning ? `▲ ${text}` : text));
   const table = make("table");
   for (const [label, text] of client.particulars) {
     const line = make("tr");
@@ -66,29 +78,65 @@ function account(client) {
   for (const [time, own, text, detail] of client.history) {
     past.append(row([[clock(time), "nowrap"], [own, "nowrap"], [detail ? `${text} (${detail})` : text]]));
   }
-  article.append(table, ...(client.history.length ? [make("h3", "Recent events"), past] : []));
-  return article;
+  return [make("h3", client.headline), ...prospects, table, ...(client.history.length ? [make("h3", "Recent events"), past] : [])];
 }
 
-async function explain(text) {
-  $("found").replaceChildren(make("p", "Asking all gateways …"));
-  try {
-    const found = await get(`client?about=${encodeURIComponent(text)}`);
-    const none = make("p", `No client “${text}” was found on ${plural(found.asked.length, "gateway")}.`);
-    const gaps = found.silent.length ? [make("p", `▲ No answer from ${found.silent.join(", ")}.`)] : [];
-    $("found").replaceChildren(...(found.clients.length ? found.clients.map(account) : [none]), ...gaps);
-  } catch (error) {
-    $("found").replaceChildren(make("p", `▲ ${error.message}`));
+export const loadFound = () => search && !search.isAsking && isDue(search.asked) && ask(search);
+
+async function ask(own) {
+  own.isAsking = true;
+  const answer = await get(`client?about=${encodeURIComponent(own.text)}`).catch((error) => error);
+  own.isAsking = false;
+  if (own !== search) return;
+  if (answer instanceof Error) {
+    own.asked = { time: serverNow(), interval_s: OLD_S };
+    write($("found-says"), `▲ ${answer.message}`);
+    return;
   }
-  $("found").scrollIntoView({ block: "nearest" });
+  own.asked = own.answer = answer;
+  const matches = matching().length;
+  const result = answer.clients.length ? `Found ${plural(answer.clients.length, "client")}.`
+    : own.isSelected ? "This client is no longer known."
+    : matches ? `The table has ${plural(matches, "matching client")}. Select one for its details.`
+    : `No client “${own.text}” was found on ${plural(answer.asked.length, "gateway")}.`;
+  write($("found-says"), result + (answer.silent.length ? ` ▲ No answer from ${answer.silent.join(", ")}.` : ""));
+  patch($("found"), answer.clients.flatMap(account));
+  showClients();
 }
 
-$("find-form").addEventListener("submit", (event) => {
+async function explain(text, isSelected) {
+  forgetSearch();
+  const own = search = { text, isSelected };
+  write($("found-says"), "Asking all gateways …");
+  await ask(own);
+  if (own === search) $("found-says").scrollIntoView({ block: "nearest" });
+}
+
+function forgetSearch() {
+  search = null;
+  for (const id of ["found", "found-says", "found-age"]) $(id).replaceChildren();
+}
+
+// The gateways find only whole names. If those have no client and the table has one, that is the one.
+$("find-form").addEventListener("submit", async (event) => {
   event.preventDefault();
   const text = $("find-text").value.trim();
-  if (text) explain(text);
+  if (!text) return;
+  await explain(text, false);
+  const [only, other] = matching();
+  if (search?.text === text && search.answer?.clients.length === 0 && only && !other) explain(only.id, true);
 });
 $("find-text").addEventListener("input", () => {
-  $("found").replaceChildren();
+  forgetSearch();
   showClients();
 });
+
+// The table is one stop for the Tab key.
+$("clients-table").addEventListener("keydown", (event) => {
+  const line = event.target.closest("tr");
+  const next = { ArrowDown: line ? line.nextElementSibling : $("clients").firstChild, ArrowUp: line?.previousElementSibling }[event.key];
+  if (!next) return;
+  event.preventDefault();
+  next.querySelector("button").focus();
+});
+new IntersectionObserver((entries) => { isInView = entries.at(-1).isIntersecting; }).observe($("client-section"));

@@ -7,6 +7,8 @@ export const clock = (unix) => new Date(unix * 1000).toLocaleTimeString([], { ho
 let clockAheadMs = 0; // How far the server's clock is ahead of the browser's.
 export const serverNow = () => (Date.now() + clockAheadMs) / 1000;
 
+export const OLD_S = 5; // Older data is marked as old.
+
 export function make(name, text, properties = {}) {
   const element = document.createElement(name);
   if (text !== undefined) element.textContent = text;
@@ -55,13 +57,23 @@ export function keepList(list, items, key, create, update = () => {}) {
   });
 }
 
-export async function get(path) {
-  const response = await fetch(path, { signal: AbortSignal.timeout(15000) });
+export async function get(path, patienceMs = 15000) {
+  const response = await fetch(path, { signal: AbortSignal.timeout(patienceMs) });
   clockAheadMs = Date.parse(response.headers.get("Date")) - Date.now() || 0;
   if (response.headers.get("Content-Type") !== "application/json") throw new Error(await response.text());
   const answer = await response.json();
   if (!response.ok) throw Object.assign(new Error(answer.error), { isAnswered: true });
   return answer;
+}
+
+// Replaces only the children that differ, so that selected text and a screen reader's place survive a refresh.
+export function patch(element, children) {
+  children.forEach((child, index) => {
+    const old = element.children[index];
+    if (!old) element.append(child);
+    else if (!old.isEqualNode(child)) old.replaceWith(child);
+  });
+  while (element.children.length > children.length) element.lastChild.remove();
 }
 
 export function duration(seconds) {

@@ -33,8 +33,7 @@ export class Film {
     const film = films.find((each) => each.takeover === chosen) ?? films.at(-1);
     $("film-choice").value = film.takeover;
     const isNew = film.takeover !== this.film?.takeover;
-    const hasGrown = JSON.stringify(film.clients.length + film.moments.length) + film.length_s !== this.size;
-    if (isNew || hasGrown) this.load(film, isNew);
+    if (isNew || JSON.stringify(film) !== JSON.stringify(this.film)) this.load(film, isNew);
     if (isNew && isPlayed && $("film").open && !this.playing && !isCalm.matches) this.play();
   }
 
@@ -46,8 +45,7 @@ export class Film {
   load(film, isNew) {
     const wasAtEnd = isNew || this.atS >= this.film.length_s;
     this.film = film;
-    this.size = JSON.stringify(film.clients.length + film.moments.length) + film.length_s;
-    $("film-time").max = Math.ceil(film.length_s * 1000);
+    $("film-time").max = Math.ceil(film.length_s * 100) * 10;
     $("film-moments").replaceChildren(...film.moments.map(([atS, own, text]) => {
       const item = this.make("li");
       const button = this.make("button", `${atS.toFixed(2)} s  ${own}: ${text}`, { type: "button" });
@@ -93,13 +91,17 @@ export class Film {
     $("film-time").value = Math.round(this.atS * 1000);
     const counts = { waiting: 0, called: 0, served: 0, held: 0 };
     for (const client of this.film.clients) counts[this.state(client)]++;
+    // The history has the true numbers. Restarted gateways have forgotten the times of their clients.
+    const { moved, lost, unconfirmed } = this.film.entry;
+    const isOver = this.atS >= this.film.length_s;
+    const untold = moved + lost + unconfirmed - this.film.clients.length;
     const parts = [
-      `${this.film.gateway}: ${counts.served} of ${this.film.clients.length} clients taken over`,
-      counts.called && `${counts.called} contacted`, counts.waiting && `${counts.waiting} waiting`,
-      counts.held && `${counts.held} failed`,
-      this.film.untold && `${this.film.untold} more not recorded`,
+      `${this.film.gateway}: ${isOver ? moved : counts.served} of ${moved + lost + unconfirmed} clients taken over`,
+      ...(isOver ? [lost && `${lost} lost`, unconfirmed && `${unconfirmed} unconfirmed`]
+        : [counts.called && `${counts.called} contacted`, counts.waiting && `${counts.waiting} waiting`, counts.held && `${counts.held} failed`]),
+      untold > 0 && `${untold} not shown`,
     ];
-    const text = `${this.atS.toFixed(2)} s · ${parts.filter(Boolean).join(", ")}`;
+    const text = `${this.atS.toFixed(1)} s · ${parts.filter(Boolean).join(", ")}`;
     this.write($("film-says"), text);
     $("film-time").setAttribute("aria-valuetext", text);
     this.draw();

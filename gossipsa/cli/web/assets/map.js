@@ -2,7 +2,7 @@
 import { $, keepList, make, plural, shape, write } from "./dom.js";
 import { drawGatewayGraph } from "./graphs.js";
 
-const STATES = { alive: "● up", suspect: "▲ suspected", failed: "✕ down", left: "○ stopped" };
+const STATES = { alive: "● up", suspect: "▲ suspected", failed: "✕ down", left: "○ stopped", starting: "… starting", unknown: "? unknown" };
 const CARD_WIDTH_MIN = 175;
 const ARROWS_MAX = 12; // With more gateways the map is a grid, and labels on the standbys replace the arrows.
 
@@ -12,9 +12,9 @@ let chosen = null; // The name of the gateway that the user selected.
 let showActions = () => {};
 const cards = new Map();
 
-export function showMap(outlook, actionsOf) {
-  gateways = [...outlook.gateways].sort((a, b) => a.site.localeCompare(b.site) || a.name.localeCompare(b.name));
-  addresses = outlook.addresses;
+export function showMap(shown, serviceAddresses, actionsOf) {
+  gateways = [...shown].sort((a, b) => a.site.localeCompare(b.site) || a.name.localeCompare(b.name));
+  addresses = serviceAddresses;
   showActions = actionsOf;
   update();
 }
@@ -100,6 +100,7 @@ const describe = (taken) => [taken.clients && plural(taken.clients, "client"), .
 function prediction(gateway) {
   if (gateway.state === "failed") return `${gateway.name} is down or unreachable.`;
   if (gateway.state === "left") return `gossipsa was stopped on ${gateway.name}.`;
+  if (gateway.state === "unknown") return `The state of ${gateway.name} is unknown.`;
   if (gateway.standbys === null) return `${gateway.name} has not reported where its clients would go.`;
   const parts = [...standbysOf(gateway)].map(([name, taken]) => `${name} would take over ${describe(taken)}`);
   if (gateway.immovable) parts.push(`${plural(gateway.immovable, "client")} would have to reconnect, or lose networks`);

@@ -1,35 +1,49 @@
 // The web page: polls the server, and shows the health summary, the round-trip times and the playground's buttons.
-import { loadClients } from "./clients.js";
-import { $, clock, duration, get, keepList, make, row, serverNow, write, writeWithCode } from "./dom.js";
+import { loadClients, loadFound, showAges } from "./clients.js";
+import { $, OLD_S, clock, duration, get, keepList, make, row, serverNow, write, writeWithCode } from "./dom.js";
 import { loadEvents, showResults } from "./events.js";
 import { Film } from "./film.js";
 import { loadHistory } from "./graphs.js";
 import { showMap } from "./map.js";
 
 const INTERVAL_MS = 1000;
+const PATIENCE_MS = 6000; // The server waits less long for the daemon, so that the page can tell which of them hangs.
 const PATHS_MAX = 12; // With more gateways, round-trip times are shown by site.
-const SYMBOLS = { healthy: "✓", degraded: "▲", critical: "✕" };
+const SYMBOLS = { healthy: "✓", degraded: "▲", critical: "✕", unknown: "?" };
 const WHY = { moving: "being taken over", silent: "did not answer the standby" };
 
 // The health summary
 
 let answeredAt = 0;
 let outlook = null;
+let failure = null; // Why the last request got no outlook.
 
 async function look() {
   try {
-    outlook = await get("outlook");
-    answeredAt = Date.now();
+    outlook = await get("outlook", PATIENCE_MS);
+    [answeredAt, failure] = [Date.now(), null];
     showOutlook();
   } catch (error) {
-    showNoAnswer(error);
+    failure = error;
   }
+  showFreshness();
+}
+
+// This also runs on a timer, because a request that hangs changes nothing by itself.
+function showFreshness() {
   const ageS = (Date.now() - answeredAt) / 1000;
-  write($("freshness"), !answeredAt ? "" : ageS > 3 ? `▲ data is ${duration(ageS)} old` : "● live");
+  const isOld = failure !== null || (outlook !== null && ageS > OLD_S && !document.hidden);
+  document.body.classList.toggle("stale", isOld);
+  write($("freshness"), !outlook ? "" : isOld ? `▲ data is ${duration(ageS)} old` : "● live");
+  if (isOld) showNoAnswer();
+  else if (outlook) showHealth(outlook.health.state, outlook.title, outlook.lines);
+  showAges();
 }
 
 function showHealth(state, title, lines) {
-  document.title = `${SYMBOLS[state]} ${title} · gossipsa`;
+  // A browser may freeze a hidden tab, so its title says when it was true.
+  const when = document.hidden && state !== "unknown" && !failure ? `${clock(answeredAt / 1000)} ` : "";
+  document.title = `${SYMBOLS[state]} ${when}${title} · gossipsa`;
   $("verdict").dataset.state = state;
   write($("title"), title);
   const warnings = lines.filter(([, , , severity]) => severity === "warning");
@@ -51,23 +65,26 @@ function showLines(list, lines) {
 }
 
 function showOutlook() {
-  document.body.classList.remove("stale");
   write($("whence"), `Mesh ${outlook.mesh}, as seen from ${outlook.gateway}`);
-  showHealth(outlook.health.state, outlook.title, outlook.lines);
   $("unserved").hidden = !outlook.unserved.length;
   write($("unserved-summary"), `Clients without service (${outlook.unserved.length} listed)`);
   keepList($("unserved-rows"), outlook.unserved, (client) => client.client,
     () => row([[""], [""], [""], [""]]),
     (line, client) => [client.identity || client.client.slice(0, 12), client.remote, client.owner,
       client.detail || WHY[client.why] || client.why].forEach((text, index) => write(line.children[index], text)));
-  const [time, text] = outlook.recorded ?? outlook.results.at(-1) ?? [];
-  $("result").hidden = !text;
-  if (text) {
-    write($("last"), `${text}.`);
-    write($("last-age"), `${duration(Math.max(0, serverNow() - time))} ago`);
-  }
+  $("result").hidden = !outlook.latest.length;
+  keepList($("last"), outlook.latest, ([, , isPlanned]) => String(isPlanned), ([, , isPlanned]) => {
+    const heading = make("h2", isPlanned ? "Last planned move " : "Last failover ");
+    heading.append(make("span", "", { className: "quiet" }));
+    const entry = make("div");
+    entry.append(heading, make("p", "", { role: "status" }));
+    return entry;
+  }, (entry, [time, text]) => {
+    write(entry.firstChild.lastChild, `${duration(Math.max(0, serverNow() - time))} ago`);
+    write(entry.lastChild, `${text}.`);
+  });
   showResults(outlook.results);
-  showMap(outlook, showActions);
+  showGateways();
   showPaths(outlook.gateways);
   showDrills(outlook.drills);
 }
@@ -81,15 +98,35 @@ function showDrills(drills) {
       drill.age_s === null ? "never run" : duration(drill.age_s)].forEach((text, index) => write(line.children[index], text)));
 }
 
-function showNoAnswer(error) {
-  const [title, remedy] = error.isAnswered
-    ? ["Critical: no status from gossipsa on this gateway",
-      "Clients stay connected to charon, but may be unprotected. `gossipsa page` also works on any other gateway."]
-    : ["Unknown: no connection to the page's server",
-      "Check that `gossipsa page` and your SSH tunnel are still running. The data below is out of date."];
-  document.body.classList.add("stale");
-  showHealth("critical", title, [["problem", error.message, remedy, "critical"]]);
+function showNoAnswer() {
+  const say = (state, title, cause, remedy) => showHealth(state, title, [["problem", cause, remedy, "critical"]]);
+  if (failure === null) {
+    say("unknown", "Unknown: the page's server has not answered yet", "The data below is out of date.", "");
+  } else if (!failure.isAnswered) {
+    say("unknown", "Unknown: no connection to the page's server", "The data below is out of date.",
+      actions ? "Check that the playground is still running." : "Check that `gossipsa page` and your SSH tunnel are still running.");
+  } else if (actions) {
+    say("critical", "Critical: no gateway answers", failure.message, "");
+  } else {
+    say("critical", "Critical: no status from gossipsa on this gateway", failure.message,
+      "If charon is running, its clients stay connected, but may be unprotected. `gossipsa page` also works on any other gateway.");
+  }
   $("unserved").hidden = true;
+  showGateways();
+}
+
+// Without a current outlook, only a playground knows anything about its gateways.
+function showGateways() {
+  const isLive = outlook !== null && failure === null && Date.now() - answeredAt <= OLD_S * 1000;
+  const known = new Map((outlook?.gateways ?? []).map((gateway) => [gateway.name, gateway]));
+  const gateways = [...new Set([...known.keys(), ...Object.keys(actions ?? {})])].map((name) => {
+    const isOff = actions?.[name]?.includes("Start");
+    const unknown = { name, site: known.get(name)?.site ?? "", state: isOff ? "failed" : "unknown", clients: null, kept: null, standbys: null, remarks: [] };
+    const gateway = (isLive && known.get(name)) || unknown;
+    if (isOff || gateway.state === "alive") starting.delete(name);
+    return starting.has(name) ? { ...gateway, state: "starting" } : gateway;
+  });
+  showMap(gateways, isLive ? outlook.addresses : [], showActions);
 }
 
 // Round-trip times
@@ -134,6 +171,8 @@ const ACTIONS = {
 };
 
 let actions = null;
+const acting = new Set(); // The gateways for which a request is in flight.
+const starting = new Set();
 
 function explainActions() {
   const offered = Object.values(actions ?? {}).flat();
@@ -146,23 +185,31 @@ function explainActions() {
 }
 
 function showActions(place, gateway) {
+  const hadFocus = place.contains(document.activeElement);
   keepList(place, actions?.[gateway] ?? [], (action) => action, (action) => {
     const button = make("button", action, { type: "button", title: ACTIONS[action] ?? "" });
     button.setAttribute("aria-label", `${action}: ${gateway}`);
-    button.addEventListener("click", () => act(action, gateway));
+    // The second click of a double click would hit the button that has replaced this one.
+    button.addEventListener("click", (event) => event.detail > 1 || act(action, gateway));
     return button;
   });
+  if (hadFocus && !place.contains(document.activeElement)) place.closest(".card").querySelector("button").focus();
 }
 
 async function act(action, gateway) {
+  if (acting.has(gateway)) return;
+  acting.add(gateway);
   write($("playground-says"), `${action}: ${gateway} …`);
   try {
     const response = await fetch("playground", { method: "POST", body: JSON.stringify({ action, gateway }) });
     write($("playground-says"), response.ok ? `${action}: ${gateway}. ${ACTIONS[action] ?? "Done."}` : (await response.json()).error);
+    await loadActions();
+    if (response.ok && action === "Start") starting.add(gateway);
   } catch (error) {
     write($("playground-says"), `▲ ${action} failed: ${error.message}`);
   }
-  await loadActions();
+  acting.delete(gateway);
+  showGateways();
 }
 
 async function loadActions() {
@@ -172,7 +219,7 @@ async function loadActions() {
   if (actions && !$("playground-says").textContent) {
     write($("playground-says"), "This is a demo mesh. Use a gateway's buttons, and watch its clients move.");
   }
-  if (outlook) showMap(outlook, showActions);
+  showGateways();
 }
 
 // Polling
@@ -180,17 +227,21 @@ async function loadActions() {
 const film = new Film({ clock, make, write });
 const loadFilms = async () => film.show(await get("films").catch(() => null), actions !== null);
 
-// A hidden tab sends no requests.
-async function repeat(task, intervalMs) {
-  for (;;) {
-    if (!document.hidden) await task();
-    await new Promise((resolve) => setTimeout(resolve, intervalMs));
+// A hidden tab asks only for the outlook, which its title shows.
+async function repeat(task, intervalMs, hiddenIntervalMs = Infinity) {
+  for (let ranAt = 0; ; await new Promise((resolve) => setTimeout(resolve, intervalMs))) {
+    if (document.hidden && Date.now() - ranAt < hiddenIntervalMs) continue;
+    await task();
+    ranAt = Date.now();
   }
 }
 
 loadActions();
-repeat(look, INTERVAL_MS);
+repeat(look, INTERVAL_MS, 3 * INTERVAL_MS);
+repeat(showFreshness, INTERVAL_MS / 2);
+document.addEventListener("visibilitychange", showFreshness);
 repeat(() => outlook && loadClients(outlook.gateway), INTERVAL_MS / 2);
+repeat(loadFound, INTERVAL_MS / 2);
 repeat(loadHistory, 2 * INTERVAL_MS);
 repeat(loadEvents, 2 * INTERVAL_MS);
 repeat(loadFilms, 2 * INTERVAL_MS);

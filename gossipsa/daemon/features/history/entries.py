@@ -5,8 +5,9 @@ from typing import Annotated
 
 import msgspec
 from msgspec import Meta
+from msgspec.structs import replace
 
-from gossipsa.status import Failover
+from gossipsa.status import Failover, GatewayStatus
 
 TEXT_MAX = 255
 ADDRESSES_MAX = 16
@@ -82,6 +83,12 @@ def join(accounts: Iterable[Account]) -> tuple[Failover, ...]:
             groups.append(group)
         group.append(account)
     return tuple(map(_entry, groups))
+
+
+def with_last_entries(status: GatewayStatus, entries: Sequence[Failover]) -> GatewayStatus:
+    """Add the last entry to a status, and the last one that was not planned."""
+    unplanned = (each for each in reversed(entries) if not each.planned)
+    return replace(status, last_move=next(reversed(entries), None), last_failover=next(unplanned, None))
 
 
 def _end(group: Iterable[Account]) -> float:

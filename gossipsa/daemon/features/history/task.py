@@ -6,7 +6,6 @@ import time
 from functools import partial
 
 import trio
-from msgspec.structs import replace
 
 from gossipsa.core.model.effects import HeardFromGateway, Report
 from gossipsa.core.model.inputs import SayToGateway
@@ -15,7 +14,7 @@ from gossipsa.daemon.admin.request import Request
 from gossipsa.daemon.features.absences import Absences
 from gossipsa.daemon.features.history import ledger
 from gossipsa.daemon.features.history.client_counts import ClientCounts
-from gossipsa.daemon.features.history.entries import FailoverHistory
+from gossipsa.daemon.features.history.entries import FailoverHistory, with_last_entries
 from gossipsa.daemon.features.history.recorder import Recorder
 from gossipsa.daemon.features.history.serving_mark import ServingMark
 from gossipsa.daemon.features.task import Daemon, Task, Topic
@@ -88,9 +87,7 @@ class HistoryTask(Task):
     def add_status(self, status: GatewayStatus) -> GatewayStatus:
         # An entry from a clock that ran ahead must not hide all later ones.
         until_s = time.time() + _CLOCKS_S
-        past = [each for each in reversed(self._ledger.entries()) if each.time < until_s]
-        unplanned = (each for each in past if not each.planned)
-        return replace(status, last_move=next(iter(past), None), last_failover=next(unplanned, None))
+        return with_last_entries(status, [each for each in self._ledger.entries() if each.time < until_s])
 
     async def _request(self, _: Request) -> FailoverHistory:
         return FailoverHistory(self._ledger.entries())
