@@ -68,6 +68,7 @@ IKE_NAT_PORT = 4500
 
 _DRAIN_ON_STOP_MS = STOP_LIMIT_MAX_S * 1_000
 _METRICS_PORT = 7947
+_SESSION_DAYS = 30
 _MS_PER_S = 1_000
 _WITHOUT_KEYS = ("rekey_after_planned_move", "has_rekey_interval")
 """The takeover settings that only say whether the file has another key."""
@@ -88,15 +89,22 @@ class LogConfiguration:
     events_file: Path | None = None
     """A file to which every event is appended as one JSON object per line, whatever `level` is. To rotate the
     file, rename it: gossipsa creates a new one."""
+    session_days: int = _SESSION_DAYS
+    """How many days the session log keeps a session after its end. With 0, this gateway keeps no session
+    log, and deletes the one that it has. See docs/monitoring.md."""
 
 
 def _take_log(table: ConfigTable) -> LogConfiguration:
     level = table.take_choice("level", ("debug", "info", "warning", "error"), "info")
     line_format = table.take_choice("format", ("text", "json"), "text")
     events_file = table.take_path("events_file") if "events_file" in table else None
+    days = table.take_number("session_days", _SESSION_DAYS, lowest=0, highest=3_650)
     table.end()
     return LogConfiguration(
-        level=level, format="json" if line_format == "json" else "text", events_file=events_file
+        level=level,
+        format="json" if line_format == "json" else "text",
+        events_file=events_file,
+        session_days=days,
     )
 
 

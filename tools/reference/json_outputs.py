@@ -15,6 +15,7 @@ from gossipsa.cli.inspect.found_client import FoundClient
 from gossipsa.cli.inspect.status import StatusReport
 from gossipsa.cli.operate.draining import Progress
 from gossipsa.cli.operate.real_rehearsal import RealRehearsal
+from gossipsa.daemon.admin.session_list import SessionList
 from gossipsa.daemon.admin.sessions import Disconnection
 from gossipsa.daemon.doctor.mesh_diagnosis import Diagnosis
 from gossipsa.daemon.features.history.entries import FailoverHistory
@@ -78,7 +79,9 @@ class Explanation(msgspec.Struct):
     """The output of `explain`."""
 
     clients: list[FoundClient]
-    """The matching clients. If there is none, the exit status is 1."""
+    """The matching clients that a gateway has in memory."""
+    log: SessionList
+    """The latest matching sessions. If there is neither a client nor a session, the exit status is 1."""
     asked: list[str]
     """The gateways that answered."""
     silent: list[str]
@@ -198,6 +201,7 @@ OUTPUTS = {
     "status": Output(_OBJECT, StatusReport),
     "status --safe-to-stop": Output(_OBJECT, StopCost),
     "history": Output(_OBJECT, FailoverHistory),
+    "sessions": Output(_OBJECT, SessionList),
     "doctor": Output(_OBJECT, Diagnosis),
     "members": Output(_OBJECT, MemberList),
     "clients": Output(_OBJECT, ClientList),

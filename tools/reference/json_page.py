@@ -18,6 +18,7 @@ from gossipsa.daemon.admin.admin_operations import OPERATIONS
 from gossipsa.daemon.admin.gateway_answers import Events, Found, TakeoversAnswer
 from gossipsa.daemon.admin.mesh_questions import MeshAnswer
 from gossipsa.daemon.admin.request import Request
+from gossipsa.daemon.admin.session_list import LoggedSession, SessionLeg, SessionList, SessionSearch
 from gossipsa.daemon.admin.sessions import Disconnection, Session
 from gossipsa.daemon.declarations import Operation
 from gossipsa.daemon.events.event_log import EventLine
@@ -80,6 +81,9 @@ OBJECTS: dict[type, str] = {
     status.TakeoverWait: "Takeover wait",
     status.TrackedConnection: "Tracked connection",
     PastEvent: "History entry",
+    SessionList: "Session list",
+    LoggedSession: "Logged session",
+    SessionLeg: "Leg of a session",
     AddressStatus: "Service address",
     status.Rehearsal: "Rehearsal",
     status.StopCost: "Cost of a stop",
@@ -98,6 +102,7 @@ OBJECTS: dict[type, str] = {
 """The headings of objects that occur inside outputs. Links use them, so keep them when renaming a class."""
 ADMIN_OBJECTS: dict[type, str] = {
     Request: "Request",
+    SessionSearch: "Session search",
     client_events.SnapshotHeader: "Snapshot line",
     client_events.Present: "Present line",
     client_events.Arrived: "Arrived line",

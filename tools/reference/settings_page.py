@@ -56,7 +56,7 @@ _TABLES = {
     "a `profile`. The other settings override single values of that profile, and are rarely needed.",
     "admin": "The [admin socket](json.md#admin-socket).",
     "metrics": "The HTTP endpoint for [metrics](metrics.md).",
-    "log": "Where and how [events](events.md) are logged.",
+    "log": "Where and how [events](events.md) are logged, and how long sessions are kept.",
 }
 COMMON = {
     "gateway": ("listen", "advertise", "capacity", "drain_on_stop_ms"),
@@ -72,7 +72,7 @@ COMMON = {
     "notify": ("command", "on", "address", "user"),
     "swim": ("profile",),
     "metrics": ("listen",),
-    "log": ("level", "format", "events_file"),
+    "log": ("level", "format", "events_file", "session_days"),
 }
 """The settings that describe a deployment. All others, including new ones, are advanced."""
 _SPECIAL_DEFAULTS = {

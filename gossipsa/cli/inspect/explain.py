@@ -2,7 +2,7 @@
 
 import argparse
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 import msgspec
@@ -15,9 +15,13 @@ from gossipsa.cli.common.times import local_time
 from gossipsa.cli.inspect.client_account import headline, particulars, prospects
 from gossipsa.cli.inspect.events import phrase
 from gossipsa.cli.inspect.found_client import FoundClient, put_together
+from gossipsa.cli.inspect.sessions import search_sessions, session_particulars
+from gossipsa.daemon.admin.session_list import LoggedSession, SessionSearch
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import TrackedConnection
+
+_PAST_SHOWN = 3
 
 
 class ClientUnknownError(GossipsaError):
@@ -27,8 +31,8 @@ class ClientUnknownError(GossipsaError):
 def add_explain(parser: argparse.ArgumentParser) -> None:
     describe(
         parser,
-        "Searches the whole mesh, so you can run it on any gateway. The exit status is 1 if no gateway knows "
-        "the client.",
+        "Searches the whole mesh and its session log, so you can run it on any gateway. The exit status is 1 "
+        "if no gateway knows the client.",
         examples=[
             ("Look up a client by its IKE identity", "sudo gossipsa explain alice@example.org"),
             ("Look up a client by its virtual IP", "sudo gossipsa explain 10.99.0.7"),
@@ -53,21 +57,27 @@ def find(config: Path, text: str) -> tuple[tuple[FoundClient, ...], MeshAnswers]
 
 def _explain(options: argparse.Namespace) -> None:
     found, answers = find(options.config, options.client)
+    log = search_sessions(options.config, SessionSearch(about=options.client, limit=len(found) + _PAST_SHOWN))
     if options.json:
-        print_json({"clients": found, "silent": answers.silent, "older": (), "asked": [*answers.answers]})
+        gateways = {"silent": answers.silent, "older": (), "asked": [*answers.answers]}
+        print_json({"clients": found, "log": log, **gateways})
     else:
+        if log.more:
+            print("`gossipsa sessions` lists earlier sessions.\n")
+        sessions = {each.client: each for each in log.sessions}
         # Ended sessions come first, so that they do not push the current one off the screen.
-        for index, client in enumerate(sorted(found, key=lambda each: bool(each.owner))):
-            if index:
-                print()
-            for line in _describe(client):
-                print(line)
+        ordered = sorted(found, key=lambda each: bool(each.owner))
+        known = ["\n".join(_describe(each, sessions.pop(each.client, None))) for each in ordered]
+        if blocks := [*("\n".join(_describe_past(each)) for each in sessions.values()), *known]:
+            print(*blocks, sep="\n\n")
         for line in answers.gaps():
             print(line, file=sys.stderr)
         members = ask_summary(options.config)["members"]
         if absent := sorted(each["name"] for each in members if each["state"] == "failed"):
             print(warning(f"not asked, because down or cut off: {', '.join(absent)}"), file=sys.stderr)
-    if not found:
+        for name in sorted(log.gaps.keys() & answers.answers.keys()):
+            print(warning(f"sessions of {name} may be missing: {log.gaps[name]}"), file=sys.stderr)
+    if not (found or log.sessions):
         raise ClientUnknownError(
             f"no current or recent client matches '{plain(options.client)}' "
             f"({plural(len(answers.answers), 'gateway')} answered). To search for a part of a name, run "
@@ -75,9 +85,23 @@ def _explain(options: argparse.Namespace) -> None:
         )
 
 
-def _describe(client: FoundClient) -> Iterator[str]:
-    yield plain(headline(client))
-    yield from (f"  {label + ':':<15} {plain(text)}" for label, text in particulars(client))
+def _describe_past(session: LoggedSession) -> Iterator[str]:
+    """A session that only the log knows."""
+    yield f"{plain(session.identity)} {'is connected' if session.state == 'current' else 'was connected'}"
+    rows = ("Virtual IP", ", ".join(session.virtual_ips)), ("Connection", session.connection)
+    yield from _labelled((*rows, ("Client ID", session.client), *session_particulars(session)))
+
+
+def _labelled(rows: Iterable[tuple[str, str]]) -> Iterator[str]:
+    return (f"  {label + ':':<15} {plain(text)}" for label, text in rows if text)
+
+
+def _describe(client: FoundClient, session: LoggedSession | None) -> Iterator[str]:
+    if client.status is None and session is not None:
+        yield from _describe_past(session)
+    else:
+        yield plain(headline(client))
+        yield from _labelled((*particulars(client), *(session_particulars(session) if session else ())))
     for index, remark in enumerate(prospects(client)):
         if not index:
             yield ""

@@ -7,6 +7,7 @@ import msgspec
 import trio
 
 from gossipsa.daemon.admin.gateway_answers import EVENT_NUMBER_MAX
+from gossipsa.daemon.admin.session_list import SessionSearch
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import CLIENT_ID_BYTES, ClientId
 
@@ -55,6 +56,8 @@ class Request(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """If true, strongSwan will start again, so gateways that stop meanwhile wait for this one."""
     reconnect: bool = False
     """If true, clients that the drain cannot move are told to reconnect to another gateway."""
+    search: SessionSearch | None = None
+    """Which sessions to list."""
 
 
 type RequestHandler = Callable[[Request], Awaitable[object]]

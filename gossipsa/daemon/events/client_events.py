@@ -3,12 +3,18 @@
 from gossipsa.daemon.declarations import EventKind
 
 REPLICATION = (
-    EventKind("client-connected", "info", "connected", "A client connected to this gateway."),
+    EventKind(
+        "client-connected",
+        "info",
+        "connected",
+        "A client connected to this gateway. The line has its identity, connection and addresses.",
+    ),
     EventKind(
         "client-gone",
         "info",
         "disconnected",
-        "A client's IKE_SA was deleted, by the client or by the gateway.",
+        "A client's IKE_SA was deleted. The line has its identity, connection and addresses, and the "
+        "[reason](#reasons-for-an-end).",
     ),
     EventKind(
         "client-replaced",

@@ -21,7 +21,7 @@ from gossipsa.daemon.events.event_details import detail_in_words
 from gossipsa.daemon.events.line_writer import LineStream, LineWriter, Trouble
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import GatewayName
-from gossipsa.plain_text import encodable, plain
+from gossipsa.plain_text import encodable, plain, plain_json
 
 type LineFormat = Literal["text", "json"]
 
@@ -62,6 +62,17 @@ class EventLine(msgspec.Struct, kw_only=True, omit_defaults=True):
     """How many clients, packets or repetitions the line stands for. The default is 1."""
     logger: str = ""
     """For `log`: the Python module that wrote the message."""
+    identity: str = ""
+    """For `client-connected` and `client-gone`: the client's EAP identity, or else its IKE identity. The
+    client chooses this text."""
+    connection: str = ""
+    """For those two events: the name of the connection in charon."""
+    virtual_ips: tuple[str, ...] = ()
+    """For those two events: the client's virtual IPs."""
+    remote_address: str = ""
+    """For those two events: the client's outer address at that time."""
+    reason: str = ""
+    """For an event that ends a session: why it ended; see docs/reference/events.md#reasons-for-an-end."""
 
 
 def format_text(line: EventLine) -> str:
@@ -71,6 +82,11 @@ def format_text(line: EventLine) -> str:
     for name, value in (
         ("gateway", line.gateway),
         ("client", line.client),
+        ("identity", line.identity),
+        ("connection", line.connection),
+        ("virtual_ips", ",".join(line.virtual_ips)),
+        ("remote_address", line.remote_address),
+        ("reason", line.reason),
         ("logger", line.logger),
         ("detail", detail_in_words(line.event, line.detail)),
     ):
@@ -182,7 +198,12 @@ class EventLog:
             client=report.client.hex() if report.client else "",
             detail=encodable(report.detail),
             count=report.count,
+            reason="" if report.reason is None else report.reason.word,
         )
+        if (session := report.session) is not None:
+            line.identity, line.connection = session.login.identity, encodable(session.login.connection)
+            line.virtual_ips = tuple(map(str, session.login.virtual_ips))
+            line.remote_address = str(session.remote)
         if self._events_file is not None:
             self._lines.write(self._events_file, self._encode(line))
         if level >= self._level:
@@ -226,7 +247,7 @@ class EventLog:
         self._lines.write(self._stream, self._priorities.mark(line.level, text))
 
     def _encode(self, line: EventLine) -> str:
-        return self._encoder.encode(line).decode()
+        return plain_json(self._encoder.encode(line).decode())
 
     def _may_write(self, event: str, limit: int, now_ns: int) -> bool:
         second = now_ns // NS_PER_S

@@ -10,6 +10,7 @@
 - `radius`: accounting for clients that have moved.
 - `stops`: the drain before strongSwan stops.
 - `history`: the failover history.
+- `sessions`: the session log.
 - `notify`: programs that run when a service address moves.
 - `leases`: pools of virtual IPs that gateways share.
 - `ends`: `gossipsa disconnect`, and the stored ends of sessions.

@@ -18,6 +18,7 @@ from gossipsa.daemon.features.notify.feature import NotifyFeature
 from gossipsa.daemon.features.radius.feature import RadiusFeature
 from gossipsa.daemon.features.reauthentication.feature import ReauthenticationFeature
 from gossipsa.daemon.features.routed.feature import RoutedFeature
+from gossipsa.daemon.features.sessions.feature import SessionsFeature
 from gossipsa.daemon.features.stops.feature import StopsFeature
 from gossipsa.daemon.features.tracking.feature import TrackingFeature
 
@@ -39,6 +40,7 @@ FEATURES: tuple[Feature, ...] = (
     StopsFeature(),
     JoiningFeature(),
     HistoryFeature(),
+    SessionsFeature(),
     NotifyFeature(),
     ApplicationsFeature(),
 )

@@ -21,6 +21,7 @@ from gossipsa.daemon.admin.mesh_questions import MeshAnswer
 from gossipsa.daemon.admin.request import RequestHandler, StreamHandler
 from gossipsa.daemon.clients.counters import Traffic
 from gossipsa.daemon.clients.owned_clients import OwnedClients
+from gossipsa.daemon.clients.session_clock import SessionClock
 from gossipsa.daemon.config import Configuration
 from gossipsa.findings import Finding
 from gossipsa.identifiers import ClientId, GatewayName, IpAddress
@@ -45,6 +46,7 @@ class Daemon:
     report: Callable[[Report], None]
     """Logs and counts one of `Feature.events`."""
     owned: OwnedClients
+    session_clock: SessionClock
     kernel: Kernel
     ike: IkeDaemon
     status: Callable[[], GatewayStatus]

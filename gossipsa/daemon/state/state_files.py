@@ -48,6 +48,8 @@ PINNED_FILE = "pinned"
 ENDED_FILE = "ended"
 IDENTITIES_FILE = "identities"
 SITES_FILE = "moved-sites"
+SESSION_FILES = ("sessions.db", "sessions.db-journal", "sessions.db.damaged")
+"""The session log, SQLite's journal of it, and a log that was set aside."""
 FORMAT_FILE = "format"
 """Identifies the directory and the format of its lists."""
 DRAINED_FILE = "drained"
