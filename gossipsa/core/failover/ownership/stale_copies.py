@@ -89,6 +89,8 @@ class StaleCopies(FailoverComponent):
             newer.with_ceilings({key.outbound_spi: key.ceiling for key in ours.keys}),
             owner=ours.owner,
             epoch=ours.epoch,
+            # The copy's sequence counts within another epoch, and could lose to our outdated record.
+            sequence=newer.sequence if newer.is_from_ticket else ours.sequence + 1,
             replicas=ours.replicas,
             former_owners=ours.former_owners,
             presumed=newer.as_source(),

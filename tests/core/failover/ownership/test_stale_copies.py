@@ -133,9 +133,10 @@ def test_newer_copy_is_installed_above_the_numbers_that_were_used_here():
         SaCounters(outbound_spi=child.outbound_spi, inbound_spi=child.inbound_spi, sent=5, received=7),
     )
     ours = presumed().with_ceilings({child.outbound_spi: SHARED_FIRST + 99}).with_counters(counters)
-    context = gateway.own(replace(ours, former_owners=(OWNER.gateway,)), copies=(SPARE,))
+    context = gateway.own(replace(ours, former_owners=(OWNER.gateway,), sequence=7), copies=(SPARE,))
     newer = record_of(sequence=2, state=state_of(remote=ELSEWHERE))
-    expected = replace(context.record, state=newer.state, sequence=2, presumed=newer.as_source())
+    sequence = context.record.sequence + 1
+    expected = replace(context.record, state=newer.state, sequence=sequence, presumed=newer.as_source())
     correct(gateway, newer)
     assert gateway.store.get(CLIENT) == expected
     assert gateway.done(Report)[0].event == "client-ahead"
