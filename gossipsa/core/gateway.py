@@ -381,7 +381,7 @@ class Gateway:
         self._is_about_clients = True
         match event:
             case inputs.Started():
-                self._start(now_ns, expects_seeds=event.expects_seeds)
+                self._start(event, now_ns)
             case inputs.SeedsChanged(configured=configured, resolved=resolved):
                 self._contacts.set_seeds(configured, now_ns=now_ns)
                 self._introductions.set_seeds((*configured, *resolved), now_ns=now_ns)
@@ -431,14 +431,15 @@ class Gateway:
             case _:
                 self._clients.handle(event, now_ns=now_ns)
 
-    def _start(self, now_ns: int, *, expects_seeds: bool) -> None:
+    def _start(self, event: inputs.Started, now_ns: int) -> None:
         self._placement_due_ns = now_ns + _PLACEMENT_INTERVAL_NS
         self._drain_state.ike_daemon_stopped(now_ns=now_ns)
         self._trust.start(now_ns=now_ns)
         self._introductions.start(
             seeds=self._settings.seeds, remembered=self._contacts.remembered, now_ns=now_ns
         )
-        self._clients.start(is_alone=self._introductions.is_alone and not expects_seeds, now_ns=now_ns)
+        is_alone = self._introductions.is_alone and not event.expects_seeds
+        self._clients.start(event.inherited, is_alone=is_alone, now_ns=now_ns)
         self._membership.take(self._swim.join((), now_ns=now_ns), now_ns=now_ns)
         self._first_contact.tick(now_ns=now_ns)
 

@@ -19,6 +19,7 @@ from gossipsa.core.model.effects import (
     RememberIdentities,
     RememberMembers,
     RememberPins,
+    RememberRecords,
     RememberTrust,
     RemoveClient,
     Report,
@@ -56,6 +57,7 @@ class EffectDispatch:
         installer: Reconciler,
         counters: CounterReader,
         state: StateKeeper,
+        keep_records: Callable[[RememberRecords], None],
         report: Callable[[Report], None],
         hold_address: Callable[[AddressEffect], None] | None = None,
         hear_gateway: Callable[[HeardFromGateway], None],
@@ -72,6 +74,7 @@ class EffectDispatch:
         self._installer = installer
         self._counters = counters
         self._state = state
+        self._keep_records = keep_records
         self._hold_address = hold_address
         self._hear_gateway = hear_gateway
         self._handlers = handlers
@@ -97,6 +100,8 @@ class EffectDispatch:
                     self._single_frames.send(destination, data)
                 case SendFrame(to=str(to), destination=destination, data=data):
                     self._streams.send(to, destination, data)
+                case RememberRecords():
+                    self._keep_records(effect)
                 case OpenStream(to=to, destination=destination):
                     self._streams.open(to, destination)
                 case CloseStream(to=to):

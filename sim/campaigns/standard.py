@@ -1,6 +1,6 @@
 """The standard campaign: a random schedule of faults, after which the mesh must settle in time."""
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import replace
 from random import Random
 from typing import IO, Any
@@ -42,6 +42,7 @@ from sim.tickets.cluster import TicketCluster
 from sim.tracking.checkers import watchers_for
 from sim.tracking.uplink import check_uplink
 from sim.world.cluster import ClusterSettings
+from sim.world.restart_store import StoreFault
 
 FAULTS_MS = 12_000
 """Faults begin within this time after the warm-up."""
@@ -83,8 +84,12 @@ _EXTRAS = (
     ("lose", 0.5),
     ("lose", 0.5),
     ("corrupt", 0.2),
+    ("nostore", 0.1),
 )
 """Further entries, each with the share of seeds that have it."""
+_WITH_STORE_FAULT = 0.4
+"""The share of gossipsa's restarts that do not use the restart store."""
+_ROLLED_BACK_MS, _UPGRADE_MS = (500, 6_000), 300
 _DEATHS = frozenset({"crash", "cutoff", "divide", "pause", "suspend"})
 _WORST = (
     "rekey",
@@ -124,7 +129,7 @@ def draw_faults(seed: int) -> Schedule:
         if fault.kind in _DEATHS and random.random() < 0.6:
             faults.append(_at_the_worst_moment(random, fault, names, peers))
         at_ms += random.expovariate(1 / _BETWEEN_MS)
-    faults += _draw_step_faults(seed, names, peers)
+    faults = [*_with_store_faults(seed, faults), *_draw_step_faults(seed, names, peers)]
     deferral = RandomStreams(seed).stream("deferral")
     if deferral.random() < _WITH_DEFERRAL:
         faults += draw_deferral(deferral, FAULTS_MS // 2)
@@ -133,7 +138,7 @@ def draw_faults(seed: int) -> Schedule:
     extras = RandomStreams(seed).stream("extras")
     for kind, share in _EXTRAS:
         if extras.random() < share:
-            at_ms = 0 if kind == "timers" else extras.randrange(FAULTS_MS)
+            at_ms = 0 if kind in ("timers", "nostore") else extras.randrange(FAULTS_MS)
             faults.append(draw_fault(extras, kind, at_ms, names, peers))
     quirks = RandomStreams(seed).stream("quirks")
     while quirks.random() < _WITH_QUIRK:
@@ -207,6 +212,20 @@ def prepare_schedule(schedule: Schedule, seed: int, *, later: Collection[str] = 
         ),
     )
     return prepare(scenario, seed, **planted)
+
+
+def _with_store_faults(seed: int, faults: list[Fault]) -> Iterator[Fault]:
+    """Take the restart store from some restarts. A second upgrade follows a rollback, and finds it stale."""
+    random = RandomStreams(seed).stream("store faults")
+    for fault in faults:
+        if fault.kind not in ("kill", "leave") or random.random() >= _WITH_STORE_FAULT:
+            yield fault
+            continue
+        how = random.choice(tuple(StoreFault))
+        yield msgspec.structs.replace(fault, arguments=(*fault.arguments, how.value))
+        if how is StoreFault.ROLLBACK:
+            upgrade_ms = fault.at_ms + fault.lasts_ms + random.randrange(*_ROLLED_BACK_MS)
+            yield Fault(upgrade_ms, "kill", fault.arguments, _UPGRADE_MS)
 
 
 def _draw_step_faults(seed: int, gateways: list[str], clients: list[str]) -> list[Fault]:

@@ -16,6 +16,7 @@ _SETTINGS = (
     "forward",
     "nofilter",
     "noreport",
+    "nostore",
     "quirk",
     "return",
     "service",

@@ -18,6 +18,7 @@ from sim.world.habits import Lull
 from sim.world.host import Host
 from sim.world.negotiation import client_name
 from sim.world.network import ALL_TRAFFIC, CLIENT_TRAFFIC, MESH_TRAFFIC, Cut, Traffic, Weather
+from sim.world.restart_store import StoreFault
 
 _LEAVING_NS = 300 * MILLISECOND_NS
 """From the request to leave the mesh to the end of the process."""
@@ -52,6 +53,10 @@ class Faults:
         """Kill gossipsa. The kernel and the IKE daemon keep their state."""
         self._host(name).kill_process()
         self._changed()
+
+    def spoil_store(self, name: str, how: StoreFault) -> None:
+        """Make the gateway's next gossipsa start without the restart store."""
+        self._host(name).restart_store.next_fault = how
 
     def start_gossipsa(self, name: str) -> None:
         """Restart gossipsa, with a new instance ID."""

@@ -26,6 +26,7 @@ from sim.tracking.uplink import ROUTER
 from sim.world.cluster import Cluster
 from sim.world.habits import Lull, Quirk
 from sim.world.network import ALL_TRAFFIC, Traffic, Weather
+from sim.world.restart_store import StoreFault
 
 type Words = tuple[str, ...]
 
@@ -245,6 +246,18 @@ def _until_restart(
     return inflict_it
 
 
+def _with_store_fault(stops: Callable[[Scene, Words, int], None]) -> Callable[[Scene, Words, int], None]:
+    """Wrap a stop of gossipsa, so that a `StoreFault` may follow the gateway's name."""
+
+    def inflict_it(scene: Scene, words: Words, lasts_ns: int) -> None:
+        name, *others = words
+        for how in map(StoreFault, others if name in scene.schedule.nodes else ()):
+            scene.faults.spoil_store(name, how)
+        stops(scene, (name,), lasts_ns)
+
+    return inflict_it
+
+
 def _for_a_node(
     done: Callable[[Faults, str, Words, int], None],
 ) -> Callable[[Scene, Words, int], None]:
@@ -361,6 +374,11 @@ def _remove_nftables(scene: Scene, words: Words, _: int) -> None:
     for name in words:
         if name in scene.cluster.hosts:
             scene.cluster.hosts[name].has_nftables = False
+
+
+def _remove_stores(scene: Scene, _: Words, __: int) -> None:
+    for host in scene.cluster.hosts.values():
+        host.has_restart_store = False
 
 
 def _omit_unknown_keys(scene: Scene, _: Words, __: int) -> None:
@@ -621,7 +639,7 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
             weight=4,
             lasts_ms=(100, 5_000),
             draw=_gateway,
-            inflict=_until_restart(Faults.kill_gossipsa, Faults.start_gossipsa),
+            inflict=_with_store_fault(_until_restart(Faults.kill_gossipsa, Faults.start_gossipsa)),
         ),
         "charon": FaultKind(
             weight=2,
@@ -633,7 +651,9 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
             weight=2,
             lasts_ms=(800, 6_000),
             draw=_gateway,
-            inflict=_for_a_node(lambda faults, name, _, lasts_ns: faults.leave(name, lasts_ns)),
+            inflict=_with_store_fault(
+                _for_a_node(lambda faults, name, _, lasts_ns: faults.leave(name, lasts_ns))
+            ),
         ),
         "drain": FaultKind(weight=2, lasts_ms=(500, 9_000), draw=_gateway, inflict=_drain),
         "return": FaultKind(weight=1, lasts_ms=None, draw=_return, inflict=_nothing_at_its_time),
@@ -732,6 +752,7 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
         "share": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: (), inflict=_nothing_at_its_time),
         "arm": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: (), inflict=_nothing_at_its_time),
         "noreport": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: (), inflict=_omit_unknown_keys),
+        "nostore": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: (), inflict=_remove_stores),
         "nofilter": FaultKind(weight=0, lasts_ms=None, draw=_gateway, inflict=_remove_nftables),
         "quirk": FaultKind(weight=0, lasts_ms=None, draw=_quirk, inflict=_nothing_at_its_time),
         "timers": FaultKind(

@@ -104,7 +104,7 @@ class Reach:
         return client.session.state.ike_sa.spis in self._unnoticed
 
     def was_discarded(self, fact: Fact) -> bool:
-        """Return whether a restarted gossipsa had got a CHILD_SA's keys, and yet treated them as unknown."""
+        """Return whether a restarted gossipsa could have known a CHILD_SA's keys, and yet did not."""
         return fact in self._discarded
 
     def hosts_ever_with(self, fact: Fact) -> set[Host]:
@@ -131,7 +131,10 @@ class Reach:
 
     def _note_start(self, process: Process, cluster: Cluster, host: Host, *_: object) -> None:
         self._cluster = cluster
-        self._by_core[process.core] = _Holder(host, host.kernel, process)
+        self._by_core[process.core] = holder = _Holder(host, host.kernel, process)
+        for record in host.restart_store.readable():
+            if host.ike_daemon is not None and host.ike_daemon.find_by_ike_sas(record.state) is not None:
+                self._add(facts_of(record.state), holder)
 
     def _note_run(self, _: object, core: Gateway, *__: object) -> None:
         if self._in_run:
@@ -195,9 +198,9 @@ class Reach:
                 self._unnoticed.add(known.state.ike_sa.spis)
 
     def _note_unknown(self, _: None, daemon: SimulatedIkeDaemon, known: DaemonSession) -> None:
-        for spi in known.untold_spis:
-            if any(host.ike_daemon is daemon for host in self.hosts_with(spi)):
-                self._discarded.add(spi)
+        host = next(each for each in self._cluster.hosts.values() if each.ike_daemon is daemon)
+        has_store = not host.restart_store.has_failed
+        self._discarded.update(spi for spi in known.untold_spis if has_store or host in self.hosts_with(spi))
 
     def _note_session(self, _: None, host: Host, known: DaemonSession) -> None:
         self.names[known.client.hex()[:8]] = known.name

@@ -129,6 +129,8 @@ class Driver:
                 self.host.members = effect.endpoints
             case effects.RememberCalledOwners():
                 self.host.redirected_owners = effect.owners
+            case effects.RememberRecords():
+                self.host.restart_store.keep(effect)
             case RememberEnds():
                 self.host.ends = effect.ends if effect.replaces else self.host.ends + effect.ends
             case TerminateClient():

@@ -68,6 +68,7 @@ from sim.world.kernel import SimulatedKernel
 from sim.world.mesh_authority import Enrolment
 from sim.world.nat import KEEPALIVE
 from sim.world.process import Process
+from sim.world.restart_store import SimulatedRestartStore, StoreFault
 
 COUNTER_INTERVAL_NS = SECOND_NS
 _EVENT_DELAY_NS = 400 * MICROSECOND_NS
@@ -142,7 +143,7 @@ class Host:
         self.ike_daemon: SimulatedIkeDaemon | None = None
         self.process: Process | None = None
         self.ike_filter = SimulatedIkeFilter(clock)
-        self.has_nftables = self.reports_unknown_keys = True
+        self.has_nftables = self.reports_unknown_keys = self.has_restart_store = True
         self.starts = 0
         self.drops_esp = False
         self.forwards_in_udp: dict[int, bool] = {}
@@ -158,6 +159,7 @@ class Host:
         """The owners whose clients this gateway has redirected, as stored on disk."""
         self.ends: tuple[SessionEnd, ...] = ()
         """The ended sessions, as stored on disk."""
+        self.restart_store = SimulatedRestartStore()
         self.deleted_unseen: list[DaemonSession] = []
         """The clients whose deletions wait in the supervisor's HA socket."""
         self.is_drained = False
@@ -263,6 +265,7 @@ class Host:
         self.host_clock = HostClock(self.clock, uptime_ns=uptime_ns)
         self.refusals.clear()
         self.deleted_unseen.clear()
+        self.restart_store = SimulatedRestartStore()
         self.kernel = (partial(TimedKernel, self.clock) if self.lifetimes else SimulatedKernel)(
             random_bytes=self.random_stream("kernel", self._powered).randbytes,
             carries=lambda address: self._world.may_carry(self, address),
@@ -284,13 +287,15 @@ class Host:
         if self.process is not None or not self.is_up:
             return
         self.starts += 1
+        if not self.has_restart_store:
+            self.restart_store.next_fault = StoreFault.WIPE
         self.ike_filter.delete()
         boot = BootId(self.random_stream("boot", self.starts).randbytes(BOOT_ID_BYTES))
         self.process = process = self._world.start_process(self, boot)
         if self.is_paused:
             process.pause()
         self._broke("gossipsa-started")
-        process.feed(inputs.Started())
+        process.feed(inputs.Started(inherited=self.restart_store.open()))
         if self.checks is not None:
             self.checks.start()
         process.feed(EndsRestored(ends=self.ends))

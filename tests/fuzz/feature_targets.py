@@ -1,4 +1,4 @@
-"""What the features history, drift and leases read from other gateways and from disk."""
+"""What the features history, drift and leases read from other gateways and disks, and the restart store."""
 
 import zlib
 from collections.abc import Iterator
@@ -13,8 +13,10 @@ from gossipsa.daemon.features.leases.exchange import decode_share, encode_share
 from gossipsa.daemon.features.leases.ledger import Range
 from gossipsa.daemon.features.leases.ledger_file import decode_ledgers
 from gossipsa.daemon.features.leases.share import Share, Tenant
+from gossipsa.daemon.state.restart_store import RecordBlocks, UnusableStoreError
 from gossipsa.errors import PeerError
 from gossipsa.ipsec.security_association import Identity
+from tests.core.failover.one_gateway import record_of
 from tests.fuzz.target import Syntax, Target, name_of
 
 _BYTES_MAX = 4096
@@ -28,6 +30,14 @@ def targets() -> Iterator[Target]:
         seeds=(b'{"author":"a","origin":"b","time":1.5,"addresses":["192.0.2.100"],"moved":2}\n',),
         input_bytes_max=_BYTES_MAX,
         covers=(name_of(ledger.decode),),
+    )
+    yield Target(
+        name="restart-store",
+        run=_restart_store,
+        refuses=(UnusableStoreError,),
+        seeds=(_restart_store(b""),),
+        input_bytes_max=_BYTES_MAX,
+        covers=(),
     )
     yield Target(
         name="drift-answer",
@@ -73,6 +83,14 @@ def targets() -> Iterator[Target]:
         covers=(name_of(decode_ledgers),),
         syntax=Syntax.MESSAGEPACK,
     )
+
+
+def _restart_store(data: bytes) -> bytes:
+    memory = bytearray(data.ljust(_BYTES_MAX, b"\0"))
+    blocks = RecordBlocks(memoryview(memory), owner="")
+    blocks.read()
+    blocks.write(record_of())
+    return bytes(memory).rstrip(b"\0")
 
 
 def _ledgers(data: bytes) -> object:

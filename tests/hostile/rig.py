@@ -148,7 +148,7 @@ class Rig:
         reports: how often the core reported what, in all.
     """
 
-    def __init__(self, *, others: tuple[GatewayName, ...] = OTHERS, seed: int = 0) -> None:
+    def __init__(self, *, others: tuple[GatewayName, ...] = OTHERS, seed: int = 0, inherited=()) -> None:
         everybody = (OWN, *others)
         random = Random(seed)
         self.now_ns = 1_000 * SECOND
@@ -175,7 +175,7 @@ class Rig:
             is_hybrid=False,
         )
         self._by_endpoint = {endpoint_of(name): name for name in others}
-        self.feed(inputs.Started())
+        self.feed(inputs.Started(expects_seeds=bool(inherited), inherited=inherited))
         self.feed(inputs.IkeDaemonStarted(resumed=False))
 
     def join(self) -> None:

@@ -95,7 +95,7 @@ async def adopt(
             held.remove(client)
             submit(Adopted(client=client, state=states[client], phase=Unknown()))
     # A blocked client may never have answered. A record from a ticket lacks the keys for an import.
-    unfit = blocked.union(effect.without_keys)
+    unfit = blocked.union(effect.without_keys, effect.inherited)
     answers = []
     for start in range(0, max(1, len(states)), _ADOPTED_AT_ONCE):
         await host.runtime.checkpoint()

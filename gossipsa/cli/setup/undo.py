@@ -26,6 +26,7 @@ from gossipsa.daemon.doctor.keepalived import is_moved
 from gossipsa.daemon.features.guards.network_guards import STATE_FILE
 from gossipsa.daemon.features.leases import gate, ledger_file
 from gossipsa.daemon.state import state_files
+from gossipsa.daemon.state.restart_store import RestartStore
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.identifiers import IpAddress
 
@@ -247,6 +248,7 @@ class Undo:
 
 def _delete_membership(configuration: Configuration) -> None:
     """Keys do not go to the backup, which outlives the package."""
+    RestartStore(configuration.admin_socket).wipe()
     keys = (configuration.identity_file, configuration.trust_file, configuration.private_key_file)
     for file in (
         *keys,

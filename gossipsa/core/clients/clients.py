@@ -20,6 +20,7 @@ from gossipsa.core.failover.takeover.serving import Reason
 from gossipsa.core.model import inputs
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox, StateMessage
+from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.tickets.given_keys import GivenKeys
@@ -146,10 +147,10 @@ class Clients:
         """Return `ClientStatus.nat` for an own client."""
         return self._parts.protection.nat_of(owned)
 
-    def start(self, *, is_alone: bool, now_ns: int) -> None:
+    def start(self, inherited: tuple[ClientRecord, ...], *, is_alone: bool, now_ns: int) -> None:
         """Begin to recover the previous instance's clients. `is_alone`: there is no gateway to ask."""
         self._parts.ages.was_member = not is_alone
-        self._parts.adoption.start(is_alone=is_alone, now_ns=now_ns)
+        self._parts.adoption.start(inherited, is_alone=is_alone, now_ns=now_ns)
         self._parts.service_addresses.start(now_ns=now_ns)
 
     @property

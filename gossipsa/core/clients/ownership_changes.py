@@ -1,14 +1,14 @@
 """Tells the driver which clients arrived at this gateway, changed or left in each run."""
 
 from gossipsa.core.failover.state.client_contexts import ClientContexts
-from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause
+from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause, RememberRecords
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.identifiers import ClientId
 
 
 class OwnershipChanges:
-    """Emits at most one `OwnedClientChanged` for each client at the end of a run.
+    """Emits at most one `OwnedClientChanged` for each client at the end of a run, and one `RememberRecords`.
 
     The changes come from `Replicator`, through which every ownership starts and ends, so none can be missed.
     """
@@ -25,6 +25,10 @@ class OwnershipChanges:
         self._deleted.add(client)
 
     def finish(self, *, now_ns: int) -> None:
+        if unsaved := self._replicator.take_unsaved():
+            records = tuple(each.record for each in map(self._replicator.get, unsaved) if each is not None)
+            gone = tuple(client for client in unsaved if client not in self._replicator)
+            self._outbox.do(RememberRecords(records=records, gone=gone))
         for client, before in self._replicator.take_changed().items():
             context = self._contexts.ours(client)
             after = context.record if context is not None else None

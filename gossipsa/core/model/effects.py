@@ -94,6 +94,13 @@ class RememberEnds(Effect, frozen=True):
     replaces: bool = False
 
 
+class RememberRecords(Effect, frozen=True):
+    """Update the restart store. The records contain keys, which must never reach a disk."""
+
+    records: tuple[ClientRecord, ...] = ()
+    gone: tuple[ClientId, ...] = ()
+
+
 class ProbeIke(Effect, frozen=True):
     """Send a liveness probe to a gateway's IKE daemon. A response comes back as `IkeProbeAnswered`."""
 
@@ -273,12 +280,15 @@ class AdoptClients(Effect, frozen=True):
     clients: tuple[tuple[ClientId, ClientState], ...]
     without_keys: tuple[ClientId, ...] = ()
     """The clients whose record is from a ticket, and so has placeholders for the CHILD_SA keys."""
+    inherited: tuple[ClientId, ...] = ()
+    """The clients whose record is from the restart store. They count only if the IKE daemon has them."""
 
     def merged_with(self, later: AdoptClients) -> AdoptClients:
         """Return one request for the clients of both."""
         return AdoptClients(
             clients=tuple(dict((*self.clients, *later.clients)).items()),
             without_keys=(*self.without_keys, *later.without_keys),
+            inherited=(*self.inherited, *later.inherited),
         )
 
 

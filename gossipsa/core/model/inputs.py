@@ -12,6 +12,7 @@ from gossipsa.core.model.flows import Flow
 from gossipsa.core.model.lifetimes import Lifetime
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive
 from gossipsa.core.model.questions import Question
+from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.ticket_datagrams import TicketDatagram
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import ClientState, IkeSpis, SaCounters
@@ -27,6 +28,8 @@ class Started(Input, frozen=True):
     expects_seeds: bool = False
     """True if DNS names of seeds are still being resolved. The gateway must then not conclude that it is
     alone, but wait for replicas to return the records of its clients."""
+    inherited: tuple[ClientRecord, ...] = ()
+    """What earlier instances have kept with `RememberRecords` since this host booted."""
 
 
 class TimerDue(Input, frozen=True):

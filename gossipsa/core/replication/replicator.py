@@ -110,6 +110,7 @@ class Replicator:
         self._refusals = Refusals(copies=settings.replicas)
         self._touched: dict[ClientId, None] = {}
         self._changed: dict[ClientId, ClientRecord | None] = {}
+        self._unsaved: dict[ClientId, None] = {}
         self._succeeded: dict[ClientId, None] = {}
         self._short_of_lanes: dict[ClientId, None] = {}
         self._departed: dict[GatewayInstance, dict[ClientId, Copy]] = {}
@@ -403,7 +404,7 @@ class Replicator:
             return
         record = msgspec.structs.replace(owned.record, dates=dates)
         if all(max(copy.sent, copy.acknowledged) < owned.since for copy in owned.copies.values()):
-            owned.record = record
+            owned.record, self._unsaved[client] = record, None
         else:
             self._bump(owned, record)
 
@@ -419,6 +420,11 @@ class Replicator:
         from before. Amendments and counters do not count as changes."""
         changed, self._changed = self._changed, {}
         return changed
+
+    def take_unsaved(self) -> tuple[ClientId, ...]:
+        """Like `take_changed`, but amendments count: no IKE daemon can list its message IDs."""
+        clients, self._unsaved = tuple(self._unsaved), {}
+        return clients
 
     def disown(
         self,
@@ -443,6 +449,7 @@ class Replicator:
         if owned is None:
             return None
         self._changed.setdefault(client, owned.record)
+        self._unsaved[client] = None
         self.index.replace(client, owned.record.state, None)
         heirs = tuple(replica.gateway for replica in owned.record.replicas)
         if successor is not None:
@@ -844,7 +851,7 @@ class Replicator:
 
     def _touch(self, owned: OwnedRecord) -> None:
         client = owned.record.client
-        self._touched[client] = None
+        self._touched[client] = self._unsaved[client] = None
         for replica, copy in owned.copies.items():
             self._delivery(replica).add(client, is_whole=copy.acknowledged < owned.since)
 

@@ -1,9 +1,9 @@
 """Recovers the clients of this gateway's previous instance after gossipsa restarts.
 
-If only gossipsa died, its clients are still in the IKE daemon and the kernel. The replicas return their
-records (`RecoveryRequester`), and the IKE daemon reports which clients it still has. Those are adopted. The
-others are released, so that a replica can take them over. Adopting or releasing a client is called settling
-it.
+If only gossipsa died, its clients are still in the IKE daemon and the kernel. Their records come from the
+restart store (`InheritedRecords`) and from the replicas (`RecoveryRequester`), and the IKE daemon reports
+which clients it still has. Those are adopted. The others are released, so that a replica can take them over.
+Adopting or releasing a client is called settling it.
 
 There may be 100,000 clients, so they are settled in batches to keep the daemon responsive to the mesh. A
 client is always settled before any input that names it is handled, so the batching is not observable.
@@ -23,6 +23,7 @@ from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
 from gossipsa.core.failover.ownership.connections import Connections
 from gossipsa.core.failover.ownership.own_clients import OwnClients
 from gossipsa.core.failover.ownership.relays import Relays
+from gossipsa.core.failover.recovery.inherited_records import InheritedRecords, with_numbers_of
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import REMEMBERED_MAX
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
@@ -31,7 +32,7 @@ from gossipsa.core.failover.state.states import INSTALLED
 from gossipsa.core.failover.takeover.announcer import Announcer
 from gossipsa.core.failover.takeover.installing import Removals
 from gossipsa.core.failover.virtual_ips.route_generations import route_of
-from gossipsa.core.model.effects import AdoptClients, RemoveClient
+from gossipsa.core.model.effects import AdoptClients, RememberRecords, RemoveClient
 from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.failover_messages import (
     AnnounceOwnership,
@@ -101,6 +102,7 @@ class Adoption(FailoverComponent):
         self._relays = relays
         self._ended_sessions = ended_sessions
         self._requester: RecoveryRequester | None = None
+        self._inherited = InheritedRecords()
         self._returned: deque[ClientRecord] = deque()
         """Returned records that have not been examined yet."""
         self._unsettled: dict[ClientId, ClientRecord] = {}
@@ -137,12 +139,18 @@ class Adoption(FailoverComponent):
         """True while clients with returned records are waiting to be adopted or released."""
         return bool(self._unsettled)
 
+    @property
+    def _has_unexamined(self) -> bool:
+        is_collected = self._requester is not None and not self._requester.running
+        return bool(self._returned) or (is_collected and self._inherited.has_untried())
+
     def is_finding(self, *, now_ns: int) -> bool:
         """True while the IKE daemon may still report clients that it served before this instance started."""
         return not self._has_search_result or now_ns < self._adopting_until_ns
 
-    def start(self, *, is_alone: bool, now_ns: int) -> None:
+    def start(self, inherited: Iterable[ClientRecord], *, is_alone: bool, now_ns: int) -> None:
         """Start waiting for returned records. Without other gateways, the wait ends immediately."""
+        self._inherited = InheritedRecords(inherited)
         self._requester = RecoveryRequester(me=self._me.gateway, now_ns=now_ns)
         if is_alone:
             self._requester.joined()
@@ -163,7 +171,7 @@ class Adoption(FailoverComponent):
             self._requester.forget(name)
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
-        if self._returned or self._present or self._orphans:
+        if self._has_unexamined or self._present or self._orphans:
             return now_ns
         return None if self._requester is None else self._requester.next_deadline_ns(now_ns=now_ns)
 
@@ -172,7 +180,7 @@ class Adoption(FailoverComponent):
         orphans, self._orphans = self._orphans, {}
         for client in orphans:
             self._take_back(client, now_ns)
-        if self._returned:
+        if self._has_unexamined:
             self._examine_batch()
         if self._present:
             self.settle(tuple(islice(self._present, SETTLED_AT_ONCE)), now_ns=now_ns)
@@ -187,6 +195,10 @@ class Adoption(FailoverComponent):
             self._outbox.send(name, question)
         if self._requester.is_due(now_ns=now_ns):
             self._take_returned(self._requester)
+        if self._inherited.clients and self.has_settled and not self._unsettled:
+            gone = tuple(client for client in self._inherited.clients if client not in self._replicator)
+            self._outbox.do(RememberRecords(gone=gone))
+            self._inherited = InheritedRecords()
 
     def hear_return(self, sender: GatewayInstance, message: ReturnRecords, *, now_ns: int) -> None:
         """Handle records returned by a replica, or by a gateway that took their clients over."""
@@ -228,6 +240,11 @@ class Adoption(FailoverComponent):
                     # The client was adopted early by `found`, and has disappeared since.
                     self._own_clients.deleted(client, EndReason.UNKNOWN)
                 continue
+            if client in self._inherited.on_trial:
+                returned = self._inherited.on_trial.pop(client)
+                if not is_present:
+                    self._returned += [returned] if returned else []
+                    continue
             if self._is_owned(record) or (not is_present and self._discard_if_moot(record)):
                 continue
             if is_present and not self._contexts.is_leaving(client) and not self._has_moved_on(record):
@@ -371,12 +388,16 @@ class Adoption(FailoverComponent):
         self._examine_batch()
 
     def _examine_batch(self) -> None:
-        """Examine a batch of returned records. After the last batch, ask the driver to find their clients."""
+        """Examine a batch of records. After the last batch, ask the driver to find their clients."""
         requester = self._requester
         assert requester is not None
         taken = []
         for _ in range(min(LOOKED_AT_AT_ONCE, len(self._returned))):
             record = self._with_local_address(self._returned.popleft())
+            if record.client in self._inherited.on_trial:
+                own = self._unsettled[record.client]
+                self._inherited.on_trial[record.client] = with_numbers_of(own, record)
+                self._unsettled[record.client] = with_numbers_of(record, own)
             if record.client in self._unsettled or self._is_owned(record) or self._discard_if_moot(record):
                 continue
             if self._is_accounted_for(record.client):
@@ -395,15 +416,24 @@ class Adoption(FailoverComponent):
                 if len(self._current_ids) > REMEMBERED_MAX:
                     del self._current_ids[next(iter(self._current_ids))]
                 continue
-            self._unsettled[record.client] = record
-            self._unasked.append((record.client, record.state))
+            self._look_for(self._inherited.newer_of(record))
         self._release(taken, MOVED_EARLIER)
-        if self._returned or (self._has_asked and not self._unasked):
+        for record in () if self._returned else self._inherited.take_unreturned(LOOKED_AT_AT_ONCE):
+            is_here = record.client in self._replicator or self._is_accounted_for(record.client)
+            if not is_here and not any(self._connections.served_here(record)):
+                self._inherited.on_trial[record.client] = None
+                self._look_for(record)
+        if self._has_unexamined or (self._has_asked and not self._unasked):
             return
         # Send one request for all clients, because the IKE daemon queries any client that we do not name.
         clients, self._unasked, self._has_asked = tuple(self._unasked), [], True
         without_keys = tuple(client for client, record in self._unsettled.items() if record.is_from_ticket)
-        self._outbox.do(AdoptClients(clients=clients, without_keys=without_keys))
+        inherited = tuple(self._inherited.on_trial)
+        self._outbox.do(AdoptClients(clients=clients, without_keys=without_keys, inherited=inherited))
+
+    def _look_for(self, record: ClientRecord) -> None:
+        self._unsettled[record.client] = record
+        self._unasked.append((record.client, record.state))
 
     def _with_local_address(self, record: ClientRecord) -> ClientRecord:
         """A gateway that took a client from us knows only our public address. Our SAs have the local one."""

@@ -35,9 +35,9 @@ BEFORE = GatewayInstance(OWN, BootId(bytes(16)))
 class Anew(Rig):
     """A gateway that has just started, and what it wants done, by input."""
 
-    def __init__(self) -> None:
+    def __init__(self, inherited=()) -> None:
         self.steps: list[tuple[Effect, ...]] = []
-        super().__init__()
+        super().__init__(inherited=tuple(inherited))
         self.join()
 
     def feed(self, event: inputs.Input) -> tuple[Effect, ...]:
