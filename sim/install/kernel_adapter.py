@@ -12,6 +12,7 @@ from gossipsa.backends.kernel.backend import (
     KernelSa,
     NewSa,
     OutboundBlock,
+    SaChanges,
     SaId,
     SetNumbers,
     SetPacketLimit,
@@ -55,6 +56,9 @@ class SimulatedKernelAdapter:
     async def sas(self) -> tuple[KernelSa, ...]:
         await self._begin("list SAs")
         return self._kernel.sas()
+
+    async def sa_changes(self, known: Mapping[SaId, KernelSa]) -> SaChanges:
+        return SaChanges(await self.sas())
 
     async def sas_of(self, ids: Sequence[SaId]) -> tuple[KernelSa, ...]:
         await self._begin("read SAs")

@@ -2,7 +2,7 @@
 
 import errno
 import ipaddress
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from random import Random
 from typing import Any
 
@@ -21,6 +21,7 @@ from gossipsa.backends.kernel.backend import (
     KernelSa,
     NewSa,
     OutboundBlock,
+    SaChanges,
     SaExpireEvent,
     SaId,
     SetNumbers,
@@ -133,6 +134,9 @@ class RecordingKernel:
         self.send_traffic()
         await trio.lowlevel.checkpoint()
         return self.sad.sas()
+
+    async def sa_changes(self, known: Mapping[SaId, KernelSa]) -> SaChanges:
+        return SaChanges(await self.sas())
 
     async def sas_of(self, ids: Sequence[SaId]) -> tuple[KernelSa, ...]:
         self.send_traffic()

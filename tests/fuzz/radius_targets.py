@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from gossipsa.backends.kernel.backend import SaId
 from gossipsa.backends.kernel.xfrm.codec.migrations import decode_migration
 from gossipsa.backends.kernel.xfrm.codec.uapi import Mark, UserSaInfo, UserSaInfoField, XfrmMessageType
+from gossipsa.backends.kernel.xfrm.sad.sa_events import decode_named_sas
 from gossipsa.backends.kernel.xfrm.sad.traffic import decode_sa_events
 from gossipsa.backends.netlink.framing import HEADER, NetlinkFormatError
 from gossipsa.daemon.features.radius.capture import decode_datagram
@@ -40,6 +41,7 @@ def targets() -> Iterator[Target]:
         ("session", decode_session, _INVALID, encode(_SESSION)),
         ("state", decode_state, _INVALID, encode(state)),
         ("sa-events", decode_sa_events, (NetlinkFormatError,), new_sa + migration),
+        ("named-sas", decode_named_sas, (NetlinkFormatError,), new_sa),
     ):
         yield Target(
             name=f"radius-{name}",

@@ -4,8 +4,8 @@ Batch methods return one answer per item, in order: None for success, or a Kerne
 stops the rest of its batch.
 """
 
-from collections.abc import Mapping, Sequence
-from typing import Protocol
+from collections.abc import Collection, Mapping, Sequence
+from typing import NamedTuple, Protocol
 
 import msgspec
 lazy import trio
@@ -51,6 +51,17 @@ class KernelSa(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """The bytes of the inner packets that the SA has carried; 0 if the backend does not count them."""
     udp_ports: tuple[int, ...] = ()
     """The source and destination port of ESP in UDP; empty without it, or if the backend does not tell."""
+    has_window: bool = True
+    """False if the kernel does not check the sequence numbers that the SA receives."""
+    is_offloaded: bool = False
+    """True if a network device handles whole packets, including their sequence numbers."""
+
+
+class SaChanges(NamedTuple):
+    """The SAs that may have changed, and those that are gone. If `gone` is None, `sas` are all SAs."""
+
+    sas: Sequence[KernelSa]
+    gone: Collection[SaId] | None = None
 
 
 class SetNumbers(msgspec.Struct, frozen=True, kw_only=True):
@@ -180,6 +191,9 @@ class Kernel(Protocol):
 
     async def sas(self) -> tuple[KernelSa, ...]:
         """Return all ESP SAs. Raises KernelError."""
+
+    async def sa_changes(self, known: Mapping[SaId, KernelSa]) -> SaChanges:
+        """Return what has changed in `known`, the result of all earlier calls. Raises KernelError."""
 
     async def sas_of(self, ids: Sequence[SaId]) -> tuple[KernelSa, ...]:
         """Return the given ESP SAs that exist, at a cost proportional to `ids`. Raises KernelError."""

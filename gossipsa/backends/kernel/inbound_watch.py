@@ -1,4 +1,4 @@
-"""Tells from successive dumps of the SAs which sampled packets the kernel has not accepted. No IO."""
+"""Tells from successive readings of the SAs which sampled packets the kernel has not accepted. No IO."""
 
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
@@ -12,8 +12,6 @@ from gossipsa.identifiers import IpAddress
 _LOST_MAX = 64
 """A replay window that advances by this much more than the packet count may have been set wrongly."""
 _STALLED_READINGS = 3
-_SAS_AN_OUTDATED = 64
-"""One deleted SA may be remembered for so many others, so that not every rekey causes a look at all."""
 
 
 class _Inbound(NamedTuple):
@@ -42,14 +40,22 @@ class InboundWatch:
         return [it for it in addresses if self._readings - self._used_at.get(it, 0) >= _STALLED_READINGS]
 
     def take(
-        self, sas: Mapping[SaId, KernelSa], changed: Iterable[KernelSa], samples: Iterable[EspSample]
+        self,
+        sas: Mapping[SaId, KernelSa],
+        changed: Iterable[KernelSa],
+        samples: Iterable[EspSample],
+        gone: Iterable[SaId] | None = None,
     ) -> EspObserved:
-        """`samples` must be older than the dump. One from behind the firewall replaces one from the link."""
+        """`samples` must be older than the reading. One from behind the firewall replaces one from the link.
+
+        Args:
+            gone: the SAs that only the previous call had, if known. This saves a look at each SA.
+        """
         self._readings += 1
         used = [sa.id for sa in changed if not sa.sent and self._has_accepted(sa)]
         self._used_at.update((each.destination, self._readings) for each in used)
-        if len(self._sas) > len(sas) + len(sas) // _SAS_AN_OUTDATED:
-            self._sas = {key: each for key, each in self._sas.items() if key in sas}
+        for key in self._sas.keys() - sas.keys() if gone is None else gone:
+            self._sas.pop(key, None)
         accepted, dropped = frozenset(each.spi for each in used), {}
         for sample in sorted(samples, key=lambda each: not each.is_from_link):
             if sample.spi not in accepted:

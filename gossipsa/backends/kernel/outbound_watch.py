@@ -1,4 +1,4 @@
-"""Tells from successive dumps of the SAs whose sequence numbers have gone back. No IO."""
+"""Tells from successive readings of the SAs whose sequence numbers have gone back. No IO."""
 
 from collections.abc import Iterable, Mapping
 
@@ -41,7 +41,7 @@ class OutboundWatch:
                 self._highest.pop(sa.id, None)
                 self._pairs.pop(sa.id, None)
             elif sa.id not in self._highest or served[sa.id] != self._pairs[sa.id]:
-                # The dump may be older than the takeover, and show a number that a standby had prepared.
+                # The reading may be older than the takeover, and show a number that a standby had prepared.
                 self._highest[sa.id], self._pairs[sa.id] = 0, served[sa.id]
                 self._new.append(sa.id)
             elif sa.sent > self._highest[sa.id]:

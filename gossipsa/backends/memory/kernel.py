@@ -10,7 +10,7 @@ import math
 import os
 import socket
 from collections import deque
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import lru_cache
 from ipaddress import ip_address
@@ -28,6 +28,7 @@ from gossipsa.backends.kernel.backend import (
     KernelSa,
     NewSa,
     OutboundBlock,
+    SaChanges,
     SaExpireEvent,
     SaId,
     SetNumbers,
@@ -108,6 +109,9 @@ class MemoryKernel:
             await trio.lowlevel.checkpoint()
             found += self.sad.sas_of(ids[start : start + _LISTED_AT_ONCE])
         return tuple(found)
+
+    async def sa_changes(self, known: Mapping[SaId, KernelSa]) -> SaChanges:
+        return SaChanges(await self.sas())
 
     async def sas_of(self, ids: Sequence[SaId]) -> tuple[KernelSa, ...]:
         await trio.lowlevel.checkpoint()

@@ -74,7 +74,7 @@ class Reconciler:
         self._forecast = Forecast(host)
         self._has_obstacle = False
         self._swept_s = -math.inf
-        self._dumped = SaTable(host.runtime)
+        self._sas = SaTable(host.runtime)
         self._chores: dict[type[Chore], deque[Chore]] = {
             kind: deque() for kind in (AdoptClients, CheckClients, DeleteUnusedRoutes, KeepAddresses)
         }
@@ -203,9 +203,9 @@ class Reconciler:
                 self._loop.postpone(entry, Step.INSPECT, repair.GRACE_S, failures=0)
 
     async def kernel_sas(self) -> SaTable:
-        """Return all SAs, and now and then use the listing for the sweep. Raises KernelError."""
-        host, sas = self._host, self._dumped
-        await sas.take(await host.calls.in_time(host.kernel.sas()))
+        """Return all SAs, and now and then use them for the sweep. Raises KernelError."""
+        host, sas = self._host, self._sas
+        await sas.take(await host.calls.in_time(host.kernel.sa_changes(sas)))
         self.suspect(repair.misaddressed(host, sas.changed))
         if host.runtime.now_s() - self._swept_s >= max(SWEEP_S, len(sas) * _SWEEP_AN_SA_S):
             self._swept_s = host.runtime.now_s()
@@ -214,9 +214,13 @@ class Reconciler:
                 if start:
                     await host.runtime.checkpoint()
                 self.suspect([sa_id for sa_id in expected[start : start + SAS_AT_ONCE] if sa_id not in sas])
-            for entry in host.table.entries.values():
-                if entry.lingering:
-                    entry.lingering = still_lingering(entry, sas)
+            entries = tuple(host.table.entries.values())
+            for start in range(0, len(entries), SAS_AT_ONCE):
+                if start:
+                    await host.runtime.checkpoint()
+                for entry in entries[start : start + SAS_AT_ONCE]:
+                    if entry.lingering:
+                        entry.lingering = still_lingering(entry, sas)
         return sas
 
     async def kernel_sas_of(self, ids: Sequence[SaId]) -> dict[SaId, KernelSa]:

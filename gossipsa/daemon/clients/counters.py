@@ -39,11 +39,11 @@ Traffic = tuple[int, int, int]
 
 
 class CounterReader:
-    """Dumps all SAs once per interval, which is cheaper than an event for each busy SA.
+    """Reads the SAs that have changed, once per interval.
 
     Args:
-        interval_s: the time between dumps, and so how far a new owner's replay windows may lag.
-        compare: is given each dump, to compare it with the records.
+        interval_s: the time between readings, and so how far a new owner's replay windows may lag.
+        compare: is given all SAs after each reading, to compare them with the records.
         observe: is given the traffic of each reading.
         has_other_tunnels: true if there are IKEv1 peers, whose packets also show that an address works.
     """
@@ -78,11 +78,11 @@ class CounterReader:
         self._pairs: dict[SaId, SaPair] = {}
         """The CHILD_SAs of those clients, by each of their SAs."""
         self._followed: dict[SaPair, None] = {}
-        """Those that are new here, although the previous dump may have had them."""
+        """Those that are new here, although the previous reading may have had them."""
         self._last: dict[int, SaCounters] = {}
         """The previous reading, by inbound SPI."""
         self._sas: Mapping[SaId, KernelSa] = {}
-        """The SAs of the previous reading. Full dumps update one table in place."""
+        """The SAs of the previous reading. Except during a takeover, this is one table that is updated."""
         self._odd: dict[SaId, KernelSa] = {}
         """The SAs that need a limit or have reused numbers, whether they have changed or not."""
         self._awaited = trio.Event()
@@ -122,6 +122,7 @@ class CounterReader:
 
     async def run(self, inputs: trio.MemorySendChannel[Input]) -> None:
         """Poll until cancelled, pausing while there are no clients."""
+        took_s = 0.0
         while True:
             while not self._clients and not self._has_other_tunnels():
                 if self._witness is not None:
@@ -129,15 +130,19 @@ class CounterReader:
                 self._awaited = trio.Event()
                 with trio.move_on_after(_IDLE_S):
                     await self._awaited.wait()
-            await trio.sleep(self._interval_s)
+            await trio.sleep(max(self._interval_s - took_s, min(took_s, self._interval_s)))
             with trio.move_on_after(POSTPONED_MAX_S):
                 while self._backends.is_taking_over:  # noqa: ASYNC110
                     await trio.sleep(_POSTPONED_POLL_S)
+            began_s = trio.current_time()
             for reading in (*await self.read(), *self._observed):
                 await inputs.send(reading)
+            if self._compare is not None and not self._is_failing:
+                await self._compare(self._sas)
+            took_s = trio.current_time() - began_s
 
     async def read(self) -> list[CountersRead]:
-        """Dump the SAs once, and return the changes since the last dump in batches of bounded size."""
+        """Return the changes since the last reading, in batches of bounded size."""
         self._observed = []
         if self._witness is not None:
             self._witness.before_reading()
@@ -182,8 +187,6 @@ class CounterReader:
                     sas, new, self._clients, +self._addresses, self._pairs, gone=gone
                 )
             ]
-        if self._compare is not None:
-            await self._compare(sas)
         return [
             CountersRead(counters=tuple(changed[start : start + _COUNTERS_A_READING_MAX]))
             for start in range(0, len(changed), _COUNTERS_A_READING_MAX)

@@ -67,6 +67,7 @@ class Upkeep:
         self._absent: Set[ClientId] = frozenset()
         # No other program can change the in-memory kernel.
         self._kept = kernel.kept if isinstance(kernel, XfrmKernel) else None
+        self._policies = self._kept.policy_check() if self._kept else None
         self._served = served
         self._report = report
         self._suspect = suspect
@@ -76,12 +77,12 @@ class Upkeep:
 
     def open_witness(self, configuration: Configuration, resources: ExitStack) -> EspWitness | None:
         """Return the part that passes on to the core what these repairs miss, or fail to cure."""
-        if self._kept is None or configuration.xfrm is None:
+        if self._policies is None or configuration.xfrm is None:
             return None
         witness = EspWitness(
             configuration.xfrm.ike_nat_port,
             self.replies,
-            self._kept.policy_check(),
+            self._policies,
             damaged=lambda: frozenset((*self._absent, *self._unrepaired_clients())),
         )
         resources.callback(witness.close)
@@ -103,9 +104,11 @@ class Upkeep:
 
     async def run(self) -> None:
         """Keep policies, guard tables and client routes until cancelled. Raises KernelError."""
-        if self._kept is None:
+        if self._kept is None or self._policies is None:
             return
         async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._policies.run)
+            nursery.start_soon(self._kept.follower.subscribe)
             nursery.start_soon(watch_blocks, self._lift_surplus_blocks)
             nursery.start_soon(self.audit_clients)
             nursery.start_soon(self._keep_policies, self._kept)

@@ -64,7 +64,7 @@ class EspWitness:
     ) -> EspObserved:
         """`addresses` are the local ones that have clients, and `served` has the clients' SAs."""
         await pause_if_many(changed)
-        observed = self._watch.take(sas, changed, self._samples)
+        observed = self._watch.take(sas, changed, self._samples, gone)
         await pause_if_many(changed)
         before, counts = self._counts, read_drop_counts()
         self._counts = counts
@@ -82,8 +82,8 @@ class EspWitness:
             for outbound, _ in sa_pairs(state)
             if outbound in behind
         )
-        await pause_if_many(changed)
-        if unusable := await self._policies.unusable(sas, served):
+        self._policies.offer(sas, served)
+        if unusable := self._policies.unusable:
             damaged |= {client for client, state in clients.items() if not unusable.isdisjoint(sa_ids(state))}
         ike_drops, self._ike_drops = self._ike_drops, read_udp_drops(self._nat_port)
         overflow = self._ike_drops > ike_drops

@@ -72,6 +72,7 @@ def test_kernel_with_esp(tmp_path: Path, system: str) -> None:
             timeout_s=900,
             environment={UNDER_TEST: WITH_ESP},
             system=systems.system(system),
+            has_interfaces=True,
         )
     except KernelUnavailableError as error:
         pytest.skip(str(error))

@@ -2,11 +2,12 @@
 
 import socket
 from random import Random
-from types import SimpleNamespace
 
 import pytest
+import trio
 
 from gossipsa.backends.kernel.backend import KernelSa
+from gossipsa.backends.kernel.xfrm.upkeep.policy_check import PolicyCheck
 from gossipsa.backends.reconciler.client_parts import sa_pairs
 from gossipsa.daemon.clients.refused_replies import RefusedReplies
 from gossipsa.daemon.clients.witness import EspWitness
@@ -39,13 +40,13 @@ def kernel_sa(sa_id, *, sent=0, received=0):
 class Readings:
     def __init__(self, port=4500):
         self.sas = {each: kernel_sa(each) for each in SERVED}
-        self.unusable, self.absent = set(), frozenset()
+        self.policies, self.absent = PolicyCheck(self.list_policies), frozenset()
+        replies = RefusedReplies(RecordingKernel())
+        self.witness = EspWitness(port, replies, self.policies, damaged=lambda: self.absent)
 
-        async def unusable(*_):
-            return self.unusable
-
-        policies, replies = SimpleNamespace(unusable=unusable), RefusedReplies(RecordingKernel())
-        self.witness = EspWitness(port, replies, policies, damaged=lambda: self.absent)
+    async def list_policies(self):
+        await trio.sleep(2.3)
+        return {}
 
     async def after(self, *changed):
         self.sas.update((each.id, each) for each in changed)
@@ -84,7 +85,16 @@ async def test_only_an_sa_with_new_packets_has_accepted_any(readings):
 
 async def test_client_is_damaged_by_an_absent_or_unusable_sa(readings):
     assert not (await readings.after()).damaged
-    readings.unusable = {INBOUND}
+    readings.policies.unusable = {INBOUND}
     assert (await readings.after()).damaged == {ONE}
     readings.absent = frozenset({OTHER})
     assert (await readings.after()).damaged == {ONE, OTHER}
+
+
+async def test_a_slow_listing_of_the_policies_delays_no_reading(readings, nursery, autojump_clock):
+    nursery.start_soon(readings.policies.run)
+    for second in range(1, 60):
+        await trio.sleep(1)
+        observed = await readings.after()
+        assert trio.current_time() == second
+    assert observed.damaged == {ONE, OTHER}

@@ -1,7 +1,7 @@
 """Implements the `Kernel` interface on Linux, by combining the other modules of this package."""
 
-from collections.abc import AsyncIterator, Collection, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
 
 import trio
@@ -15,6 +15,7 @@ from gossipsa.backends.kernel.backend import (
     KernelSa,
     NewSa,
     OutboundBlock,
+    SaChanges,
     SaExpireEvent,
     SaId,
     SetNumbers,
@@ -37,6 +38,7 @@ from gossipsa.backends.kernel.xfrm.routing.routes import Routes
 from gossipsa.backends.kernel.xfrm.sad.expiry import ExpiryMonitor
 from gossipsa.backends.kernel.xfrm.sad.limit_renewal import renew_limits
 from gossipsa.backends.kernel.xfrm.sad.new_marks import NewMarks
+from gossipsa.backends.kernel.xfrm.sad.sa_follower import SaFollower
 from gossipsa.backends.kernel.xfrm.sad.security_associations import SecurityAssociations
 from gossipsa.backends.kernel.xfrm.sad.traffic import TrafficLedger, TrafficMeter
 from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import dump_tunnel_interfaces
@@ -99,7 +101,7 @@ class XfrmSettings:
     """How long the kernel may take to answer a batch of netlink requests. Loading a cipher module can take
     some seconds."""
     event_buffer_bytes: int = 8 * 1024 * 1024
-    """The receive buffer of the netlink socket for XFRM events. The default holds some thousand events."""
+    """The receive buffer of each netlink socket for XFRM events. The default holds some thousand events."""
     limit_events_max: int = 4096
     """How many kernel notifications about packet limits may be queued; 1 to 1048576."""
     ike_messages_max: int = 1024
@@ -148,6 +150,7 @@ class XfrmKernel:
         xfrm: RequestSocket,
         route: RequestSocket,
         associations: SecurityAssociations,
+        follower: SaFollower,
         left: Sequence[PolicyRecord],
         listing: PolicyListing,
         departures: Departures,
@@ -160,6 +163,7 @@ class XfrmKernel:
         self.marks_with_vti: Collection[Scope] = ()
         """The marks for which other gateways have a VTI, so that this one needs it too."""
         self._associations = associations
+        self._follower = follower
         self._listing = listing
         self._departures = departures
         self._route = route
@@ -189,6 +193,7 @@ class XfrmKernel:
             self.kept = KeptObjects(
                 ledger=xfrm,
                 associations=associations,
+                follower=follower,
                 client_routes=self._routes,
                 guard_tables=self._guard_tables,
                 routing_protocol=settings.routing_protocol,
@@ -202,6 +207,9 @@ class XfrmKernel:
 
     async def sas(self) -> tuple[KernelSa, ...]:
         return await self._associations.dump()
+
+    async def sa_changes(self, known: Mapping[SaId, KernelSa]) -> SaChanges:
+        return await self._follower.changes(known)
 
     async def sas_of(self, ids: Sequence[SaId]) -> tuple[KernelSa, ...]:
         return await self._associations.find(ids)
@@ -376,6 +384,7 @@ async def open_xfrm_kernel(
             ExpiryMonitor(
                 associations, send_limit, counters, buffer_bytes=settings.event_buffer_bytes
             ) as monitor,
+            closing(SaFollower(associations, buffer_bytes=settings.event_buffer_bytes)) as follower,
             IkeSockets(send_ike, counters, ike_port=settings.ike_port, nat_port=settings.ike_nat_port) as ike,
         ):
             async with trio.open_nursery() as nursery:
@@ -389,6 +398,7 @@ async def open_xfrm_kernel(
                     xfrm=xfrm,
                     route=route,
                     associations=associations,
+                    follower=follower,
                     left=left,
                     listing=listing,
                     departures=departures,

@@ -1,7 +1,7 @@
 """Keeps the client table in agreement with charon and the kernel, where events were missed or do not exist.
 
 A listing delays charon's IKE exchanges, so it is rare on a large gateway. The comparison with the kernel is
-cheap, because the daemon dumps the SAs anyway. A difference there brings the next listing forward, and is
+cheap, because the daemon follows the SAs anyway. A difference there brings the next listing forward, and is
 noted in the client's state only if that listing does not remove it.
 """
 
@@ -76,7 +76,7 @@ class Sweep:
                 logger.warning("cannot compare the records with charon's SAs, retrying: %s", error)
 
     async def compare_with_kernel(self, sas: Mapping[SaId, KernelSa]) -> None:
-        """Take a dump of the kernel's SAs."""
+        """Take a reading of the kernel's SAs."""
         follower, differing, self._sas = self._follower, {}, sas
         follower.unknown_keys.counted(sas)
         if not follower.is_up or self._due_s == math.inf or trio.current_time() < self._kernel_due_s:

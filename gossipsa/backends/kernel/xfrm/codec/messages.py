@@ -42,6 +42,8 @@ class _XfrmMessage(nlmsg):  # type: ignore[misc]
         (XfrmAttribute.TMPL, "XFRMA_TMPL", "template"),
         (XfrmAttribute.LTIME_VAL, "XFRMA_LTIME_VAL", "lifetime_current"),
         (XfrmAttribute.REPLAY_VAL, "XFRMA_REPLAY_VAL", "replay_state"),
+        (XfrmAttribute.REPLAY_THRESH, "XFRMA_REPLAY_THRESH", "uint32"),
+        (XfrmAttribute.ETIMER_THRESH, "XFRMA_ETIMER_THRESH", "uint32"),
         (XfrmAttribute.SRCADDR, "XFRMA_SRCADDR", "address"),
         (XfrmAttribute.ALG_AEAD, "XFRMA_ALG_AEAD", "authenticator"),
         (XfrmAttribute.ALG_AUTH_TRUNC, "XFRMA_ALG_AUTH_TRUNC", "authenticator"),

@@ -1,6 +1,6 @@
 """Decodes the kernel's NEWSA messages, without their keys.
 
-`decode_kernel_sa` is the fast decoder, for the fields that are polled from every SA each second.
+`decode_kernel_sa` is the fast decoder, for the fields that each reading of the counters needs.
 `decode_sa_record` reads everything that is needed to change an SA with UPDSA or NEWAE.
 """
 
@@ -13,6 +13,7 @@ from gossipsa.backends.kernel.xfrm.codec.offload_modules import had_segmentation
 from gossipsa.backends.kernel.xfrm.codec.uapi import (
     ALGORITHM_NAME_BYTES,
     IPPROTO_ESP,
+    OFFLOAD_PACKET,
     STATE_ESN,
     XFRM_INF,
     Encapsulation,
@@ -48,8 +49,8 @@ _ALGORITHM = struct.Struct(f"={ALGORITHM_NAME_BYTES}sI")
 _AUTHENTICATOR = struct.Struct(f"={ALGORITHM_NAME_BYTES}sII")
 
 # usersa_info at the offsets of its layout: destination, SPI, protocol, source, hard limits of bytes and of
-# packets, bytes, packets, reqid, family, mode, flags; all else is skipped.
-_MINIMAL = struct.Struct("=56x16s4sB3x16s8xQ8xQ32xQQ32xIHBxB7x")
+# packets, bytes, packets, reqid, family, mode, replay window, flags; all else is skipped.
+_MINIMAL = struct.Struct("=56x16s4sB3x16s8xQ8xQ32xQQ32xIHBBB7x")
 assert _MINIMAL.size == 224
 _ALGORITHMS = frozenset(
     int(kind) for kind in (XfrmAttribute.ALG_AEAD, XfrmAttribute.ALG_AUTH_TRUNC, XfrmAttribute.ALG_CRYPT)
@@ -136,6 +137,7 @@ def decode_kernel_sa(buffer: Buffer, start: int, end: int) -> KernelSa | None:
             reqid,
             family,
             kernel_mode,
+            window_packets,
             flags,
         ) = _MINIMAL.unpack_from(buffer[start : start + _INFO_BYTES])
         mode = _MODES.get(kernel_mode)
@@ -144,7 +146,7 @@ def decode_kernel_sa(buffer: Buffer, start: int, end: int) -> KernelSa | None:
         sent = received = 0
         words: tuple[int, ...] = ()
         udp_ports: tuple[int, ...] = ()
-        is_larval = True
+        is_larval, is_offloaded = True, False
         offset = start + _INFO_BYTES
         while offset < end:
             length, kind = ATTRIBUTE.unpack_from(buffer, offset)
@@ -156,15 +158,14 @@ def decode_kernel_sa(buffer: Buffer, start: int, end: int) -> KernelSa | None:
                 udp_ports = _UDP_PORTS.unpack_from(buffer, offset + 4)
             elif kind == _REPLAY_ESN:
                 replay = _decode_replay_esn(buffer, offset + 4, offset + length)
-                words = replay.words
+                words, window_packets = replay.words, replay.window_packets
                 sent = replay.sent_high << 32 | replay.sent_low
                 received = replay.received_high << 32 | replay.received_low
-                break
             elif kind == _REPLAY:
                 sent, received, bitmap = ReplayStateField.layout.unpack_from(buffer, offset + 4)
                 words = (ring_of_legacy_bitmap(bitmap, received),)
-                # A larger window would follow in REPLAY_ESN_VAL.
-                break
+            elif kind == _OFFLOAD_DEV:
+                is_offloaded = bool(_OFFLOAD.unpack_from(buffer, offset + 4)[1] & OFFLOAD_PACKET)
             offset += (length + 3) & ~3
         if is_larval:
             return None
@@ -187,6 +188,8 @@ def decode_kernel_sa(buffer: Buffer, start: int, end: int) -> KernelSa | None:
             packet_limit=packet_limit,
             octets=current_bytes,
             udp_ports=udp_ports,
+            has_window=window_packets > 0,
+            is_offloaded=is_offloaded,
         )
     except struct.error as error:
         raise NetlinkFormatError("SA in a netlink dump is truncated") from error

@@ -15,13 +15,11 @@ import errno
 from gossipsa.backends.kernel.backend import SetPacketLimit
 from gossipsa.backends.kernel.xfrm.codec.offload_modules import had_segmentation
 from gossipsa.backends.kernel.xfrm.codec.sa_record import SEGMENT_BYTES_MIN, SaRecord
-from gossipsa.backends.kernel.xfrm.codec.uapi import XFRM_INF, UserSaInfo
+from gossipsa.backends.kernel.xfrm.codec.uapi import OFFLOAD_PACKET, XFRM_INF, UserSaInfo
 from gossipsa.errors import KernelError
 
 _PACKET_NUMBERS_MAX = 1024
 """Reserve for the last packet, which is sent even if only one byte is left: up to 512 KiB with BIG TCP."""
-
-_OFFLOAD_PACKET = 4  # XFRM_OFFLOAD_PACKET
 
 
 def may_segment(record: SaRecord) -> bool:
@@ -37,7 +35,7 @@ def check_numbering(record: SaRecord) -> None:
     Raises:
         KernelError: EOPNOTSUPP.
     """
-    if record.offload_flags is not None and record.offload_flags & _OFFLOAD_PACKET:
+    if record.offload_flags is not None and record.offload_flags & OFFLOAD_PACKET:
         raise KernelError(
             "the SA uses packet offload, so the network device assigns its sequence numbers and gossipsa "
             "cannot limit them; set the child's `hw_offload` to `crypto` or `no`",

@@ -33,6 +33,7 @@ class XfrmMessageType(IntEnum):
     EXPIRE = 0x18
     UPDPOLICY = 0x19
     UPDSA = 0x1A
+    POLEXPIRE = 0x1B
     FLUSHSA = 0x1C
     FLUSHPOLICY = 0x1D
     NEWAE = 0x1E
@@ -48,6 +49,8 @@ class XfrmAttribute(IntEnum):
     TMPL = 5
     LTIME_VAL = 9
     REPLAY_VAL = 10
+    REPLAY_THRESH = 11
+    ETIMER_THRESH = 12
     SRCADDR = 13
     POLICY_TYPE = 16
     ALG_AEAD = 18
@@ -64,6 +67,7 @@ class Group(IntEnum):
     EXPIRE = 2
     SA = 3
     POLICY = 4
+    AEVENTS = 5
     MIGRATE = 7
 
 
@@ -92,6 +96,7 @@ class Mode(IntEnum):
 
 STATE_AF_UNSPEC = 32
 """XFRM_STATE_AF_UNSPEC: the SA carries both address families."""
+OFFLOAD_PACKET = 4  # XFRM_OFFLOAD_PACKET
 STATE_ESN = 128
 """XFRM_STATE_ESN."""
 

@@ -89,13 +89,13 @@ class SecurityAssociations:
         """Return all ESP SAs, with the fields needed to change them. Raises KernelError."""
         return await self._requests.dump(_encode_dump(), decode_sa_record, what="cannot list SAs")
 
-    async def find(self, ids: Sequence[SaId]) -> tuple[KernelSa, ...]:
-        """Return the given ESP SAs that exist. One with a new mark may be missed for `_MARKS_LAST_S`.
+    async def find(self, ids: Sequence[SaId], *, marks_age_s: float = _MARKS_LAST_S) -> tuple[KernelSa, ...]:
+        """Return the given ESP SAs that exist. One with a new mark may be missed for `marks_age_s`.
 
         Raises:
             KernelError: the kernel does not answer.
         """
-        found = await self._look_up(ids, decode_kernel_sa, marks_age_s=_MARKS_LAST_S)
+        found = await self._look_up(ids, decode_kernel_sa, marks_age_s=marks_age_s)
         return tuple(map(self._with_number_limit, _present(found)))
 
     async def find_carriers(self, ids: Sequence[SaId]) -> list[Carrier]:
@@ -287,6 +287,14 @@ class SecurityAssociations:
 
     async def expire(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
         return await self._change(ids, ids, lambda _, record: encode_hard_expiry(record), "cannot expire")
+
+    async def change_all(self, encode_change: Callable[[SaRecord], bytearray]) -> None:
+        """Send a message for each SA. Raises KernelError, unless only SAs that have just ended refuse it."""
+        messages = [encode_change(record) async for record in paced(await self.dump_records())]
+        for refusal in await self._requests.execute(messages):
+            # EINVAL is the answer for an SA that has expired, and is about to be deleted.
+            if refusal is not None and refusal.errno not in (errno.ESRCH, errno.EINVAL):
+                raise refusal.to_error("cannot change SAs")
 
     async def _change(
         self,

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from gossipsa.backends.kernel.backend import SaId
 from gossipsa.backends.kernel.xfrm.routing.client_routes import ClientRoutes
 from gossipsa.backends.kernel.xfrm.routing.guard_tables import GuardTables
+from gossipsa.backends.kernel.xfrm.sad.sa_follower import SaFollower
 from gossipsa.backends.kernel.xfrm.sad.security_associations import SecurityAssociations
 from gossipsa.backends.kernel.xfrm.spd.policy_ledger import PolicyLedger
 from gossipsa.backends.kernel.xfrm.upkeep.notifications import (
@@ -23,6 +24,7 @@ class KeptObjects:
 
     ledger: PolicyLedger
     associations: SecurityAssociations
+    follower: SaFollower
     client_routes: ClientRoutes
     guard_tables: GuardTables
     routing_protocol: int

@@ -11,7 +11,7 @@ from contextlib import suppress
 
 import trio
 
-from gossipsa.backends.batches import in_turns, pause_if_many
+from gossipsa.backends.batches import in_turns
 from gossipsa.backends.kernel.backend import KernelSa, SaId
 from gossipsa.backends.kernel.xfrm.codec.uapi import (
     Action,
@@ -38,27 +38,43 @@ _ANY = 0
 _INTERVAL_S, _SHARE = 3.0, 0.02
 """The shortest interval between two listings of the policies, and the largest share of time for them."""
 
+type _Reading = tuple[Mapping[SaId, KernelSa], Container[SaId]]
+
 
 class PolicyCheck:
-    """Lists the policies from time to time, and compares them with the SAs."""
+    """Lists the policies from time to time, and compares them with the SAs.
+
+    Attributes:
+        unusable: the served SAs that two listings in a row have shown without their policies.
+    """
 
     def __init__(self, listed: Callable[[], Awaitable[Mapping[PolicyKey, bytes]]]) -> None:
         self._listed = listed
-        self._due_s = 0.0
+        self._offer, self._readings = trio.open_memory_channel[_Reading](0)
         self._suspects: set[SaId] = set()
-        self._found: set[SaId] = set()
+        self.unusable: set[SaId] = set()
 
-    async def unusable(self, sas: Mapping[SaId, KernelSa], served: Container[SaId]) -> set[SaId]:
-        """Return those of the `served` SAs that two listings in a row have shown without their policies."""
-        if (began_s := trio.current_time()) < self._due_s:
-            return self._found
-        with suppress(KernelError):
-            usable = await _usable_reqids(await self._listed(), sas)
-            await pause_if_many(sas)
-            suspects = {key for key, sa in sas.items() if sa.reqid not in usable and key in served}
-            self._found, self._suspects = suspects & self._suspects, suspects
-        self._due_s = began_s + max(_INTERVAL_S, min(trio.current_time() - began_s, 1) / _SHARE)
-        return self._found
+    def offer(self, sas: Mapping[SaId, KernelSa], served: Container[SaId]) -> None:
+        """Start a check if one is due. It needs a new reading, because an old one lacks the latest rekeys."""
+        with suppress(trio.WouldBlock):
+            self._offer.send_nowait((sas, served))
+
+    async def run(self) -> None:
+        """Check until cancelled. With many policies, one check takes seconds."""
+        async for sas, served in self._readings:
+            began_s = trio.current_time()
+            with suppress(KernelError):
+                await self.check(sas, served)
+            await trio.sleep_until(began_s + max(_INTERVAL_S, min(trio.current_time() - began_s, 1) / _SHARE))
+
+    async def check(self, sas: Mapping[SaId, KernelSa], served: Container[SaId]) -> None:
+        """Raises KernelError."""
+        # Later readings may add SAs to `sas` whose policies are newer than the listing.
+        older, suspects = tuple(sas.values()), set[SaId]()
+        usable = await _usable_reqids(await self._listed(), sas)
+        async for some in in_turns(older, 8 * _AT_ONCE):
+            suspects.update(sa.id for sa in some if sa.reqid not in usable and sa.id in served)
+        self.unusable, self._suspects = suspects & self._suspects, suspects
 
 
 async def _usable_reqids(policies: Mapping[PolicyKey, bytes], sas: Container[SaId]) -> set[int]:

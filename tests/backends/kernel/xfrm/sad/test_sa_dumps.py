@@ -2,6 +2,7 @@
 
 from types import SimpleNamespace
 
+from gossipsa.backends.kernel.backend import SaChanges
 from gossipsa.backends.kernel.xfrm.codec.messages import encode
 from gossipsa.backends.kernel.xfrm.codec.uapi import (
     Algorithm,
@@ -37,7 +38,7 @@ async def test_table_follows_the_kernel_and_outdated_sas_do_not_pile_up():
     idle, before = dict.fromkeys(range(10, 18), 0), {}
     for busy in ({1: 0, 2: 0}, {1: 0}, {1: 0, 2: 0}, *({1: each} for each in range(20)), {1: 0}):
         packets = idle | busy
-        await table.take(await dumps.dump(bytearray()))
+        await table.take(SaChanges(await dumps.dump(bytearray())))
         assert {sa.id.spi: sa.packets for sa in table.values()} == packets
         assert {(sa.id.spi, sa.packets) for sa in table.changed} == packets.items() - before.items()
         assert {each.spi for each in table.gone} == before.keys() - packets.keys()

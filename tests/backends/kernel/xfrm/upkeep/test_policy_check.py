@@ -29,7 +29,7 @@ from tests.backends.kernel.samples import CLIENT
 
 IN, OUT, FORWARD = Direction
 SA, FOREIGN = SaId(7, CLIENT), SaId(8, CLIENT)
-SAS = {SA: SimpleNamespace(reqid=1), FOREIGN: SimpleNamespace(reqid=2)}
+SAS = {SA: SimpleNamespace(id=SA, reqid=1), FOREIGN: SimpleNamespace(id=FOREIGN, reqid=2)}
 TUNNEL = {IN: {}, OUT: {}, FORWARD: {}}
 
 
@@ -56,9 +56,14 @@ async def results(listings):
         return {decode_key(each): each for each in encoded}
 
     check, found = policy_check.PolicyCheck(listed), []
-    for _ in range(3):
-        found.append(await check.unusable(SAS, {SA}))
-        await trio.sleep(3)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(check.run)
+        for _ in range(3):
+            for _ in range(3):
+                await trio.sleep(1.01)
+                check.offer(SAS, {SA})
+            found.append(check.unusable)
+        nursery.cancel_scope.cancel()
     return found, len(listings)
 
 
@@ -116,9 +121,9 @@ async def test_a_policy_for_any_sa_excuses_only_the_traffic_that_it_passes(
         return {decode_key(each): each for each in encoded}
 
     check = policy_check.PolicyCheck(listed)
-    await check.unusable(SAS, {SA})
-    await trio.sleep(3)
-    assert await check.unusable(SAS, {SA}) == found
+    for _ in range(2):
+        await check.check(SAS, {SA})
+    assert check.unusable == found
 
 
 @pytest.mark.parametrize(("main", "found"), [((IN, OUT), set()), ((OUT,), {SA})])
@@ -131,6 +136,6 @@ async def test_a_home_agents_sub_policies_neither_hide_nor_replace_those_of_ipse
         return {decode_key(each): each for each in encoded}
 
     check = policy_check.PolicyCheck(listed)
-    await check.unusable(SAS, {SA})
-    await trio.sleep(3)
-    assert await check.unusable(SAS, {SA}) == found
+    for _ in range(2):
+        await check.check(SAS, {SA})
+    assert check.unusable == found

@@ -1,0 +1,108 @@
+"""Reads only the SAs that have changed, so that an idle client costs nothing.
+
+Events are only hints. The SAs that they name are fetched at the reading, and so are as new as those of a
+dump. All SAs are dumped whenever the hints are incomplete, and once a minute.
+"""
+
+import logging
+import math
+from collections.abc import Mapping, Sequence
+
+import trio
+
+from gossipsa.backends.batches import in_turns
+from gossipsa.backends.kernel.backend import KernelSa, SaChanges, SaId
+from gossipsa.backends.kernel.xfrm.sad import sa_events
+from gossipsa.backends.kernel.xfrm.sad.security_associations import SecurityAssociations
+from gossipsa.errors import KernelError
+
+logger = logging.getLogger(__name__)
+
+DUMP_S = 60.0
+_DUMPED_A_LOOKUP, _FEW = 3, 16
+"""A lookup costs as much as dumping so many SAs. That does not matter for a few lookups."""
+_AT_ONCE = 1_024
+
+
+class SaFollower:
+    """Implements `Kernel.sa_changes`. Each reading is a dump until `subscribe` has succeeded."""
+
+    def __init__(self, associations: SecurityAssociations, *, buffer_bytes: int) -> None:
+        self._associations = associations
+        self._buffer_bytes = buffer_bytes
+        self._events: sa_events.SaEvents | None = None
+        self._recent: list[tuple[float, set[SaId] | None]] = []
+        """What recent events named, and until when the kernel may hold back the next event of those SAs."""
+        self._silent: set[SaId] = set()
+        """The SAs whose traffic causes no event. They are fetched at every reading."""
+        self._with_window: set[int] = set()
+        """The reqids that have an SA with a replay window."""
+        self._dump_due_s = -math.inf
+
+    async def subscribe(self) -> None:
+        """Set the thresholds of future SAs, then those of existing SAs, and only then ask for events."""
+        self.close()
+        try:
+            sa_events.set_default_thresholds()
+            await self._associations.change_all(sa_events.encode_thresholds)
+            self._events = sa_events.SaEvents(buffer_bytes=self._buffer_bytes)
+        except (OSError, KernelError) as error:
+            logger.warning("cannot follow the kernel's SA events, so each reading lists all SAs: %s", error)
+        self._recent = [(trio.current_time() + sa_events.DELAY_MAX_S, None)]
+        self._dump_due_s = -math.inf
+
+    def close(self) -> None:
+        if self._events is not None:
+            self._events.close()
+            self._events = None
+
+    async def changes(self, known: Mapping[SaId, KernelSa]) -> SaChanges:
+        """Raises KernelError."""
+        if self._events is not None and not sa_events.has_default_thresholds():
+            await self.subscribe()
+        if self._events is None:
+            return SaChanges(await self._associations.dump())
+        # After a failure or a cancellation, the events are spent and the next reading is a dump.
+        due_s, self._dump_due_s = self._dump_due_s, -math.inf
+        named = await self._named(self._events)
+        if named is None or due_s == -math.inf or len(named) > _FEW + len(known) / _DUMPED_A_LOOKUP:
+            changes, due_s = SaChanges(await self._associations.dump()), trio.current_time() + DUMP_S
+        elif trio.current_time() >= due_s:
+            changes, due_s = SaChanges(await self._associations.dump()), trio.current_time() + DUMP_S
+            async for sas in in_turns(changes.sas, _AT_ONCE):
+                # If its event is merely on the way, the SA leaves the set at the next reading.
+                self._silent.update(sa.id for sa in sas if known.get(sa.id, sa) != sa and sa.id not in named)
+        else:
+            sas = await self._associations.find(tuple(named), marks_age_s=0)
+            changes = SaChanges(sas, gone=named.difference(sa.id for sa in sas))
+            self._silent.difference_update(changes.gone or ())
+        await self._find_silent(changes.sas, are_all=changes.gone is None)
+        self._dump_due_s = due_s
+        return changes
+
+    async def _named(self, events: sa_events.SaEvents) -> set[SaId] | None:
+        """Return the SAs that may have changed since the last reading, or None if that is unknown."""
+        began_s, new = trio.current_time(), await events.take()
+        self._silent.difference_update(new or ())
+        self._recent = [each for each in self._recent if each[0] > began_s]
+        self._recent.append((trio.current_time() + sa_events.DELAY_MAX_S, new))
+        sets = [each for _, each in self._recent if each is not None]
+        return self._silent.union(*sets) if len(sets) == len(self._recent) else None
+
+    async def _find_silent(self, sas: Sequence[KernelSa], *, are_all: bool) -> None:
+        """An event needs a sequence number that the kernel advances.
+
+        It advances none if a network device handles the packets, or if an inbound SA has no replay window.
+        An SA without a window is taken for outbound if another SA of its CHILD_SA has one.
+        """
+        before = self._silent
+        if are_all:
+            self._silent, self._with_window = set(), set()
+        async for some in in_turns(sas, _AT_ONCE):
+            self._with_window.update(sa.reqid for sa in some if sa.has_window)
+        async for some in in_turns(sas, _AT_ONCE):
+            self._silent.update(
+                sa.id
+                for sa in some
+                if sa.is_offloaded or not (sa.sent or sa.reqid in self._with_window) or sa.id in before
+            )
