@@ -11,6 +11,7 @@ from gossipsa.core.model.inputs import (
     CountersRead,
     DatagramReceived,
     FrameReceived,
+    IkeReceived,
     Input,
     LeaveRequested,
     Started,
@@ -48,6 +49,9 @@ class ScriptedCore:
 
     def next_deadline_ns(self) -> int | None:
         return self.deadline_ns
+
+    def can_wait(self, event: Input, waiting: Sequence[Input]) -> bool:
+        return isinstance(event, IkeReceived)
 
     def kinds(self) -> list[type[Input]]:
         return [type(event) for event, _ in self.fed]
@@ -460,3 +464,38 @@ async def test_busy_loop_fetches_a_datagram_that_the_reader_has_yet_to_see(nurse
     await wait_all_tasks_blocked()
 
     assert core.kinds().index(DatagramReceived) == 16
+
+
+CHECK = IkeReceived(source=Endpoint(HERE, 1), destination=Endpoint(HERE, 2), data=b"")
+
+
+@pytest.mark.parametrize(("gap_s", "runs", "longest_s"), [(0.5, 100, 0), (0.013, 14, 0.1)])
+async def test_only_frequent_checks_are_gathered(nursery, autojump_clock, gap_s, runs, longest_s):
+    core, sent_ns = ScriptedCore(), []
+    loop = RunLoop(core, carry_out=_nothing, clock_ns=_trio_ns)
+    nursery.start_soon(loop.run)
+    for _ in range(100):
+        await trio.sleep(gap_s)
+        sent_ns.append(_trio_ns())
+        await loop.inputs.send(CHECK)
+        loop.wake()
+    await trio.sleep(1)
+    waits_s = [(fed_ns - each) / NS_PER_S for (_, fed_ns), each in zip(core.fed, sent_ns, strict=True)]
+    assert (core.runs, max(waits_s)) == (runs, pytest.approx(longest_s))
+
+
+@pytest.mark.parametrize("last", [LeaveRequested, TimerDue])
+async def test_held_checks_delay_no_other_input_and_stay_ahead_of_it(nursery, autojump_clock, last):
+    core = ScriptedCore()
+    core.deadline_ns = 40_000_000 if last is TimerDue else None
+    loop = RunLoop(core, carry_out=_nothing, clock_ns=_trio_ns)
+    nursery.start_soon(loop.run)
+    for _ in range(3):
+        await trio.sleep(0.01)
+        await loop.inputs.send(CHECK)
+    await trio.sleep(0.01)
+    if last is not TimerDue:
+        await loop.inputs.send(GatheredInputs(inputs=(CHECK, last())))
+    await trio.sleep(1)
+    assert core.kinds() == [IkeReceived] * (3 if last is TimerDue else 4) + [last]
+    assert core.fed[-1][1] == 40_000_000
