@@ -49,12 +49,13 @@ def readings(real_rig):
 def tunnel(number=1, *, ends=(GATEWAY, CLIENT), scope="", window="replay-window 32"):
     """Add a CHILD_SA as charon does. Return the inner address that it reaches, and its outbound SA."""
     inner = f"10.99.2.{number}" if ends[0].version == 4 else f"fd00:99::{number}"
-    there, back = (f"src {a} dst {b} proto esp reqid {number} mode tunnel" for a, b in (ends, ends[::-1]))
+    there, back = (f"src {a} dst {b} proto esp" for a, b in (ends, ends[::-1]))
+    rest = f"reqid {number} mode tunnel"
     run(
         f"""
-        ip xfrm state add {back} spi {0x1000 + number} {AEAD} {window} {scope}
-        ip xfrm state add {there} spi {0x2000 + number} {AEAD} {window * (window == ESN)} {scope}
-        ip xfrm policy add dst {inner} dir out {scope} tmpl {there}
+        ip xfrm state add {back} spi {0x1000 + number} {rest} {AEAD} {window} {scope}
+        ip xfrm state add {there} spi {0x2000 + number} {rest} {AEAD} {window * (window == ESN)} {scope}
+        ip xfrm policy add dst {inner} dir out {scope} tmpl {there} {rest}
         """
     )
     return inner, SaId(0x2000 + number, ends[1])
@@ -119,8 +120,8 @@ async def test_each_reading_has_every_packet_and_fetches_only_the_used_sa(
 @pytest.mark.parametrize("window", ["replay-window 32", "replay-window 128", ESN, ""])
 async def test_inbound_packets_are_seen_with_any_window_or_none(readings, real_rig, window):
     await readings.begin()
-    ends = f"src {CLIENT} dst {GATEWAY} proto esp reqid 1 mode tunnel"
-    run(f"ip xfrm state add {ends} spi 4097 {AEAD} {window}")
+    ends = f"src {CLIENT} dst {GATEWAY} proto esp spi 4097 reqid 1 mode tunnel"
+    run(f"ip xfrm state add {ends} {AEAD} {window}")
     await readings.read(1)
     await readings.read(1)
     # The second is out of order, and changes only the bitmap.
