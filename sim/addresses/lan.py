@@ -1,6 +1,7 @@
 """Hosts on one virtual LAN, each running only the core's `ServiceAddresses`."""
 
 import itertools
+from collections import Counter
 from collections.abc import Callable, Iterator
 from heapq import heappop, heappush
 from ipaddress import IPv4Address, IPv4Network
@@ -142,6 +143,9 @@ class Host:
             yield cast(
                 OwnedRecord, SimpleNamespace(could_be_taken_by=lambda _: False, copies=(), is_presumed=False)
             )
+
+    def count_at(self, address: IpAddress) -> tuple[int, Counter[str]]:
+        return int(self.serves == address), Counter()
 
     # Power and running the core.
 

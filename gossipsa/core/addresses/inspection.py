@@ -24,7 +24,7 @@ class AddressInspection(AddressComponent):
 
     def statuses(self, *, now_ns: int) -> tuple[AddressStatus, ...]:
         """The status of every known address, sorted by address."""
-        counts = self._clients.count([known.address for known in self._known.held()], now_ns)
+        counts = self._clients.count([known.address for known in self._known.held()])
         homes = self._standbys.homes() | dict.fromkeys(self._settings.own, self._me.gateway)
         return tuple(
             replace(

@@ -58,14 +58,14 @@ class PlannedPasses(AddressComponent):
         return max(able, key=lambda name: (name not in unreached, self._peers.separation(name)), default=None)
 
     def refuge(
-        self, known: ServiceAddress, now_ns: int, *, among: Container[GatewayName] | None = None
+        self, known: ServiceAddress, *, among: Container[GatewayName] | None = None
     ) -> GatewayName | None:
         """For a gateway that cannot serve: the standby that could serve most clients of the address."""
         healthy = filter(self._peers.is_healthy_enough, self._standbys.order(known.address))
         standbys = [name for name in healthy if _is_in(name, among)]
         if not standbys:
             return None
-        kept = self._clients.count((known.address,), now_ns)[known.address].kept
+        kept = self._clients.count((known.address,))[known.address].kept
         return max(standbys, key=kept.__getitem__)
 
     def keeper(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:

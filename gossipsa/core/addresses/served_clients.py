@@ -12,17 +12,15 @@ from gossipsa.core.model.settings import AddressSettings
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress
 
-_COUNT_NS = 2_000_000_000
-"""How long client counts are cached. A status watcher polls more often than this."""
-_COUNTED_AT_ONCE = 256
-"""Up to this many clients, counts are not cached, so that a rehearsal sees the current state."""
-
 
 class Copies(Protocol):
     """What this package needs from the replicator."""
 
     def owned_at(self, address: IpAddress) -> Iterator[OwnedRecord]:
         """The records of our clients that are connected to an address."""
+
+    def count_at(self, address: IpAddress) -> tuple[int, Counter[str]]:
+        """How many of our clients are connected to an address, and how many each standby could take over."""
 
     def place_together(self, standbys: Mapping[IpAddress, tuple[GatewayInstance, ...]]) -> None:
         """Place the first copies of each address's clients on its standbys, in priority order."""
@@ -52,8 +50,6 @@ class AddressClients:
         self._peers = peers
         self.with_ikev1: frozenset[IpAddress] = frozenset()
         """The routed addresses that have IKEv1 peers, of which there are no records."""
-        self._counted_ns = 0
-        self._counted: dict[IpAddress, AddressClientCount] = {}
 
     def _owned_at(self, address: IpAddress) -> Iterator[OwnedRecord]:
         for member in self._members(address):
@@ -101,26 +97,17 @@ class AddressClients:
         """True for a client that we released and that has no known new owner."""
         return self._copies.is_released(client)
 
-    def count(self, addresses: Collection[IpAddress], now_ns: int) -> Mapping[IpAddress, AddressClientCount]:
-        """Count the clients of each address. Large counts may come from a cache."""
-        is_recent = now_ns < self._counted_ns + _COUNT_NS and self._counted.keys() == set(addresses)
-        if not is_recent or sum(each.clients for each in self._counted.values()) <= _COUNTED_AT_ONCE:
-            self._counted_ns = now_ns
-            self._counted = {address: self._count_served(address) for address in addresses}
-            for address, replicas, clients in self._moves.awaited() if addresses else ():
-                if (count := self._counted.get(self._members(address)[0])) is not None:
-                    count.clients += clients
-                    count.waiting += clients
-                    living = (each.gateway for each in replicas if is_current(self._peers, each))
-                    count.kept.update(dict.fromkeys(living, clients))
-        return self._counted
-
-    def _count_served(self, address: IpAddress) -> AddressClientCount:
-        served = tuple(self._owned_at(address))
-        standbys = [
-            each.gateway
-            for owned in served
-            for each in owned.copies
-            if owned.could_be_taken_by(each) and not owned.is_endangered_at(each)
-        ]
-        return AddressClientCount(len(served), Counter(standbys))
+    def count(self, addresses: Collection[IpAddress]) -> Mapping[IpAddress, AddressClientCount]:
+        """Count the clients of each address."""
+        counts = {address: AddressClientCount(0, Counter()) for address in addresses}
+        for address, count in counts.items():
+            for clients, kept in map(self._copies.count_at, self._members(address)):
+                count.clients += clients
+                count.kept += kept
+        for address, replicas, clients in self._moves.awaited() if addresses else ():
+            if (awaited := counts.get(self._members(address)[0])) is not None:
+                awaited.clients += clients
+                awaited.waiting += clients
+                living = (each.gateway for each in replicas if is_current(self._peers, each))
+                awaited.kept.update(dict.fromkeys(living, clients))
+        return counts

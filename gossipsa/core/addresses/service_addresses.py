@@ -840,15 +840,15 @@ class ServiceAddresses(AddressComponent):
         if to is None and self._is_draining:
             to = self._planned.heir(known, now_ns, but=self.failed_moves.avoided(known.address, now_ns))
             if to is None and self._is_faulty:
-                to = self._planned.refuge(known, now_ns)
+                to = self._planned.refuge(known)
                 if to is None and self._ike_daemon.is_stopped:
                     to = self.failed_moves.waiting_sender(known.address)
         elif to is None and self.reachability.is_lost(known, now_ns):
             reached = self.reachability.reached(known) if self._settings.move_when_unreachable else ()
             to = self._planned.farthest(known, now_ns, among=reached)
-            to, move = to or self._planned.refuge(known, now_ns, among=reached), ProbedMove.TRIAL
+            to, move = to or self._planned.refuge(known, among=reached), ProbedMove.TRIAL
         elif to is None and (former := self.reachability.has_failed_trial(known, now_ns)) is not None:
-            to, move = self._planned.refuge(known, now_ns, among=(former,)), ProbedMove.RETURN
+            to, move = self._planned.refuge(known, among=(former,)), ProbedMove.RETURN
             can_wait = False
         elif to is None:
             to = self._planned.home(known, now_ns)

@@ -12,7 +12,7 @@ the others: a gateway without copies would lose the sessions.
 
 import hashlib
 from collections.abc import Iterable
-from functools import partial
+from functools import lru_cache, partial
 from ipaddress import ip_network
 
 from gossipsa.core.addresses.group_reports import GroupReports
@@ -72,6 +72,8 @@ class Standbys:
         able = [name for name in self.able(address) if self.is_ready(name, address)]
         for name in able:
             self._distances_ns[name] = self._distances.distance_ns(name, path_delay_ns(self._peers, name))
+        if len(able) < 2:
+            return tuple(able)
         turns = self._turns(address)
         able.sort(
             key=lambda name: (
@@ -129,6 +131,7 @@ def _network(sent: AddressNetwork) -> IpNetwork | None:
         return None
 
 
+@lru_cache(maxsize=4_096)
 def _draw(address: IpAddress, name: GatewayName) -> bytes:
     person = b"gossipsa taker"
     return hashlib.blake2b(name.encode(), key=address.packed, digest_size=8, person=person).digest()

@@ -14,6 +14,7 @@ class ClientIndex[K: Hashable]:
 
     def __init__(self) -> None:
         self._clients: dict[K, tuple[ClientId, ...]] = {}
+        self._shared: dict[K, None] = {}
 
     def replace(self, client: ClientId, before: tuple[K, ...], after: tuple[K, ...]) -> None:
         """Change a client's keys from `before` to `after`. Neither may contain duplicates."""
@@ -23,8 +24,12 @@ class ClientIndex[K: Hashable]:
             sharing = self._clients.pop(key, ())
             if sharing != (client,) and (others := tuple(each for each in sharing if each != client)):
                 self._clients[key] = others
+            if len(sharing) > 1 and len(self.of(key)) < 2:
+                del self._shared[key]
         for key in after:
-            self._clients[key] = (*self._clients.get(key, ()), client)
+            if others := self._clients.get(key, ()):
+                self._shared[key] = None
+            self._clients[key] = (*others, client)
 
     def of(self, key: K) -> tuple[ClientId, ...]:
         """Return the clients with this key, in insertion order."""
@@ -36,7 +41,7 @@ class ClientIndex[K: Hashable]:
 
     def shared_keys(self) -> list[K]:
         """Return the keys that several clients have."""
-        return [key for key, clients in self._clients.items() if len(clients) > 1]
+        return list(self._shared)
 
     def latest(self, key: K) -> ClientId | None:
         """Return the client most recently added under this key."""

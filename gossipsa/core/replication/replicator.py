@@ -38,6 +38,7 @@ from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.owned_index import OwnedIndex
 from gossipsa.core.replication.owned_record import Copy, OwnedRecord
 from gossipsa.core.replication.refusals import Refusals
+from gossipsa.core.replication.standby_counts import StandbyCounts
 from gossipsa.core.replication.store import key_ids
 from gossipsa.core.replication.under_replicated import UnderReplicated
 from gossipsa.core.replication.unprotected_clients import UnprotectedClients
@@ -52,7 +53,7 @@ from gossipsa.identifiers import (
     IpAddress,
 )
 from gossipsa.ikev2.nat_detection import is_encapsulated
-from gossipsa.ipsec.lanes import SHARED_FIRST, NumberRange
+from gossipsa.ipsec.lanes import SHARED_FIRST, LaneBook, NumberRange
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 
 CREATOR_CEILING = SHARED_FIRST - 1
@@ -107,6 +108,7 @@ class Replicator:
         """One send queue for each current or future replica."""
         self.lack = UnderReplicated(wanted=settings.replicas)
         self.unprotected = UnprotectedClients()
+        self._standby_counts = StandbyCounts()
         self._refusals = Refusals(copies=settings.replicas)
         self._touched: dict[ClientId, None] = {}
         self._changed: dict[ClientId, ClientRecord | None] = {}
@@ -161,6 +163,19 @@ class Replicator:
     def owned_at(self, address: IpAddress) -> Iterator[OwnedRecord]:
         """Return the owned clients that are connected to a local address."""
         return map(self._owned.__getitem__, self.index.at(address))
+
+    def count_at(self, address: IpAddress) -> tuple[int, Counter[str]]:
+        """Count the owned clients at a local address, and those of them that each standby could take over."""
+        for client in self._touched:
+            self._standby_counts.note(self._owned[client])
+        return len(self.index.at(address)), self._standby_counts.at(address)
+
+    def note_lanes(
+        self, owned: OwnedRecord, replica: GatewayInstance, outbound_spi: int, book: LaneBook
+    ) -> None:
+        """Record a replica's report of its lanes."""
+        owned.note_lanes(replica, outbound_spi, book)
+        self._standby_counts.note(owned)
 
     def shards(self) -> list[int]:
         """Return the shards that contain owned clients."""
@@ -468,6 +483,7 @@ class Replicator:
         self._guests.pop(client, None)
         self.lack.forget(client)
         self.unprotected.forget(client)
+        self._standby_counts.forget(client)
         self._refusals.forget(client)
         self._touched.pop(client, None)
         if client in self._away:
@@ -637,6 +653,8 @@ class Replicator:
                 self._remove_superfluous(owned)
                 if client in self.lack:
                     self._note_copies(owned, now_ns=self._flushed_ns)
+                else:
+                    self._standby_counts.note(owned)
         return complete
 
     def hear_verdicts(self, sender: GatewayInstance, message: TellVerdicts) -> None:
@@ -805,9 +823,10 @@ class Replicator:
         return replicas if guest is None or guest in replicas else (*replicas, guest)
 
     def _note_copies(self, owned: OwnedRecord, *, now_ns: int) -> None:
-        """Update a client's entries in `lack` and `unprotected`."""
+        """Update a client's entries in `lack`, `unprotected` and the counts."""
         client, obstacle = owned.record.client, owned.obstacle()
         self.unprotected.note(client, obstacle)
+        self._standby_counts.note(owned)
         if obstacle is None:
             self.lack.note(client, owned.usable_copies(), now_ns=now_ns)
         else:

@@ -105,7 +105,8 @@ class LaneSharing(FailoverComponent):
             self._ledger.receive(key, share.given, floor=share.floor)
             owned = self._replicator.get(share.client)
             if owned is not None:
-                owned.note_lanes(sender, share.outbound_spi, LaneBook(spare=share.kept, floor=share.floor))
+                book = LaneBook(spare=share.kept, floor=share.floor)
+                self._replicator.note_lanes(owned, sender, share.outbound_spi, book)
                 answered[share.client] = owned
             elif share.wants_answer:
                 self._give(sender, key, (self._count(key) - share.kept.bit_count()) // 2)
