@@ -21,8 +21,8 @@ type IkeCall[T] = Callable[[Sequence[T]], Awaitable[tuple[ike_daemon.Answer, ...
 
 TIMEOUT_S = 30.0
 """The limit for one batch. The first SA of a cipher may load kernel modules for seconds."""
-SAS_AT_ONCE = 2_048
-"""About 2 ms of work."""
+SAS_AT_ONCE = 1_024
+"""About 1 ms of work."""
 _TRANSIENT_ERRORS = frozenset({errno.EAGAIN, errno.ENOBUFS, errno.ENOMEM})
 _QUICK_RETRIES_S = (0.005, 0.05)
 

@@ -28,10 +28,11 @@ from gossipsa.core.replication.client_networks import outer_tuple
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
+from gossipsa.core.timers import Backlog
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import ClientState
 
-_SWEPT_AT_ONCE = 2_048
+_SWEPT_AT_ONCE = 1_024
 """Clients checked each second for whether their record still exists."""
 
 
@@ -65,8 +66,9 @@ class FlowReplication:
         self._deliveries: dict[GatewayInstance, FlowDelivery] = {}
         self._number = 0
         """The number of the last `UpdateFlows` message."""
-        self._unlisted: dict[ClientId, set[bytes]] = {}
-        """During a listing: the flows of owned clients that it has not yet confirmed."""
+        self._listed: dict[ClientId, set[bytes] | None] = {}
+        """The clients that were owned when a listing began, with the flows that have been reported since."""
+        self._comparing = Backlog()
         self._unclaimed = UnclaimedFlows()
         self._to_sweep: list[ClientId] = []
 
@@ -84,17 +86,9 @@ class FlowReplication:
                         self._end(owned, flow.original)
             case FlowListingBegan():
                 self._unclaimed = UnclaimedFlows()
-                self._unlisted = {
-                    client: {*known.flows, *known.left_out}
-                    for client in self.table.clients()
-                    if client in self._replicator and (known := self.table.get(client)) is not None
-                }
+                self._listed, self._comparing = dict.fromkeys(self._replicator.clients()), Backlog()
             case FlowListingEnded():
-                unlisted, self._unlisted = self._unlisted, {}
-                for client, originals in unlisted.items():
-                    if (still_owned := self._replicator.get(client)) is not None:
-                        for original in sorted(originals):
-                            self._end(still_owned, original)
+                self._comparing.begin(self._end_unlisted, self._listed, now_ns=0)
 
     def hear(self, sender: GatewayInstance, message: UpdateFlows | AcknowledgeFlows) -> None:
         """Handle another gateway's message."""
@@ -126,11 +120,15 @@ class FlowReplication:
     def finish(self, *, now_ns: int) -> None:
         """At the end of a run, write the flows of arriving clients, and send changes to the replicas."""
         self._installs.follow_effects(now_ns=now_ns)
+        self._comparing.resume(now_ns=now_ns)
         for replica, delivery in self._deliveries.items():
             message = delivery.take_message(self._number + 1, partial(self._current, replica), now_ns=now_ns)
             if message is not None:
                 self._number += 1
                 self._outbox.send(replica.gateway, message)
+
+    def next_deadline_ns(self, *, now_ns: int) -> int | None:
+        return self._comparing.next_deadline_ns(now_ns=now_ns)
 
     def every_second(self, *, now_ns: int) -> None:
         """Retransmit, report losses, and forget the flows of clients that are gone."""
@@ -178,8 +176,9 @@ class FlowReplication:
         client, state, original = owned.record.client, owned.record.state, flow.original
         known = self.table.open(client)
         known.epoch = None
-        if client in self._unlisted:
-            self._unlisted[client].discard(original)
+        if client in self._listed:
+            listed = self._listed[client] = self._listed[client] or set()
+            listed.add(original)
         if known.flows.get(original) == flow:
             return
         if known.scope is None or known.scope_of is not state:
@@ -196,6 +195,12 @@ class FlowReplication:
             self._losses.add(Loss.OWNER_FULL if is_admitted else Loss.FIXED_NAT, client)
             if len(known.left_out) < self.table.per_client_max:
                 known.left_out.add(original)
+
+    def _end_unlisted(self, client: ClientId, _: int) -> None:
+        listed = self._listed.pop(client) or set()
+        if (owned := self._replicator.get(client)) is not None and (known := self.table.get(client)):
+            for original in sorted({*known.flows, *known.left_out} - listed):
+                self._end(owned, original)
 
     def _end(self, owned: OwnedRecord, original: bytes) -> None:
         known = self.table.get(owned.record.client)

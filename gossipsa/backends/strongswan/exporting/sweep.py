@@ -20,6 +20,7 @@ from gossipsa.backends.strongswan.importing.listing import list_aside
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.vici.sa_listing import ESTABLISHED, ListedIkeSa
 from gossipsa.errors import IkeDaemonError
+from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import IkeSpis, Uncarried
 lazy from gossipsa.backends.strongswan.exporting.follower import CharonFollower, CharonSession
 
@@ -120,7 +121,7 @@ class Sweep:
         await follower.resync.run(session, listed, unknown)
         # An unlisted IKE_SA may have a successor that only the resync reveals.
         if not follower.resync.due:
-            self._drop_unlisted(listed, revision)
+            await self._drop_unlisted(listed, revision)
         if follower.resync.due or self._unlisted:
             self.want()
         follower.unknown_keys.forget_gone()
@@ -137,12 +138,15 @@ class Sweep:
         self._due_s += max(0, took_s / _ROUTINE_SHARE - ROUTINE_S)
         return listed
 
-    def _drop_unlisted(self, listed: Mapping[IkeSpis, ListedIkeSa], revision: int) -> None:
+    async def _drop_unlisted(self, listed: Mapping[IkeSpis, ListedIkeSa], revision: int) -> None:
         """End the clients whose deletion was missed. One listing can miss an IKE_SA that is being created."""
         follower, table = self._follower, self._table
+        suspects: list[ClientId] = []
+        async for clients in in_turns(table.clients(), 4 * _CLIENTS_A_TURN):
+            suspects += (client for client in clients if table.ike_sa_of(client) not in listed)
         unlisted = {
             spis: client
-            for client in table.clients()
+            for client in suspects
             if (spis := table.ike_sa_of(client)) and spis not in listed
             if client not in follower.passive and not table.has_changed(client, since=revision)
         }

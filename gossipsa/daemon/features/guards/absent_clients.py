@@ -28,6 +28,10 @@ class AbsentClients:
         self._is_owned = is_owned
         self._served: dict[ClientId, ClientTraffic] = {}
         self._absent: dict[ClientId, ClientTraffic] = {}
+        self._by_match: dict[Match, tuple[ClientId, ...]] = {}
+        """The served clients, by each part of their traffic."""
+        self._at: dict[Prefix | None, dict[ClientId, ClientTraffic]] = {}
+        """The absent clients by gateway address. Those with outer traffic are also under None."""
         self._attracts_until_s: dict[Prefix, float] = {}
         self._departed_s: dict[ClientId, float] = {}
         self._unknown_since_s: dict[ClientId, float] = {}
@@ -40,12 +44,36 @@ class AbsentClients:
 
     def note(self, client: ClientId, traffic: ClientTraffic, *, is_served: bool) -> bool:
         """Record a client's traffic. Returns True if the guards may have to change."""
-        table, other = (self._served, self._absent) if is_served else (self._absent, self._served)
+        table = self._served if is_served else self._absent
         if table.get(client) == traffic:
             return False
-        other.pop(client, None)
+        self._forget(client)
         table[client] = traffic
+        if is_served:
+            for match in {*traffic.inner, *traffic.outer}:
+                self._by_match[match] = (*self._by_match.get(match, ()), client)
+        else:
+            for key in (traffic.gateway, None) if traffic.outer else (traffic.gateway,):
+                self._at.setdefault(key, {})[client] = traffic
         return is_served or bool(traffic.outer) or traffic.gateway in self._attracts_until_s
+
+    def _forget(self, client: ClientId) -> None:
+        if traffic := self._served.pop(client, None):
+            for match in {*traffic.inner, *traffic.outer}:
+                if others := tuple(each for each in self._by_match.pop(match) if each != client):
+                    self._by_match[match] = others
+        if traffic := self._absent.pop(client, None):
+            for key in (traffic.gateway, None):
+                self._at.get(key, {}).pop(client, None)
+
+    def served(self) -> tuple[ClientId, ...]:
+        return tuple(self._served)
+
+    def forget_ended(self, served: Iterable[ClientId]) -> None:
+        """Forget those of the served clients that this gateway no longer owns."""
+        for client in served:
+            if client in self._served and not self._is_owned(client):
+                self._forget(client)
 
     def departs(self, client: ClientId, traffic: ClientTraffic, *, now_s: float) -> None:
         """Record that a client's SAs are being removed from this gateway."""
@@ -64,7 +92,6 @@ class AbsentClients:
 
     def expire(self, copies: Iterable[ClientId], *, now_s: float) -> None:
         """Forget what has lingered long enough. `copies` are the clients of which this gateway has a copy."""
-        self._served = {client: each for client, each in self._served.items() if self._is_owned(client)}
         self._attracts_until_s = {each: s for each, s in self._attracts_until_s.items() if now_s < s}
         self._departed_s = {each: s for each, s in self._departed_s.items() if now_s < s + CLIENT_LINGER_S}
         self._unknown_since_s = {
@@ -74,7 +101,7 @@ class AbsentClients:
         }
         for client, since_s in self._unknown_since_s.items():
             if now_s >= since_s + CLIENT_LINGER_S:
-                del self._absent[client]
+                self._forget(client)
 
     def exposed(self) -> tuple[dict[Match, IpAddress], set[Match]]:
         """Return the inner traffic to guard, with each client's outer address, and the outer traffic.
@@ -84,21 +111,22 @@ class AbsentClients:
         """
         inner: dict[Match, IpAddress] = {}
         outer: set[Match] = set()
-        for client, traffic in self._absent.items():
-            if traffic.gateway in self._attracts_until_s:
+        for address in self._attracts_until_s:
+            for traffic in self._at.get(address, {}).values():
                 for match in traffic.inner:
                     inner[match] = traffic.peer
+        for client, traffic in self._at.get(None, {}).items():
+            if traffic.gateway in self._attracts_until_s or client in self._departed_s:
                 outer.update(traffic.outer)
-            elif client in self._departed_s:
-                outer.update(traffic.outer)
-            elif traffic.outer:
+            else:
                 # A standby sends nothing from the address, so these guards can precede the failover.
                 outer.update(match for match in traffic.outer if match.source == traffic.gateway)
-        for client, traffic in self._served.items() if inner or outer else ():
-            if self._is_owned(client):
-                outer.difference_update(traffic.outer)
-                for match in traffic.inner:
+        for match in self._by_match.keys() & inner.keys() | self._by_match.keys() & outer:
+            for traffic in (self._served[each] for each in self._by_match[match] if self._is_owned(each)):
+                if match in traffic.inner:
                     inner.pop(match, None)
+                if match in traffic.outer:
+                    outer.discard(match)
         return inner, outer
 
     def served_outer(self) -> set[Match]:

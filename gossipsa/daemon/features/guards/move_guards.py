@@ -2,10 +2,10 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 import trio
 
+from gossipsa.backends.batches import in_turns
 from gossipsa.backends.guards.traffic import Match, traffic_of
 from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.backends.kernel.prefix import host_prefix
@@ -17,12 +17,9 @@ from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ClientState
 
-if TYPE_CHECKING:
-    pass
-
 _REVIEW_S, _MANY = 30.0, 256
 _PAUSE_PER_CLIENT_S = 0.0005
-"""An update looks at every client. This pause keeps updates from slowing a large failover."""
+"""During a failover, an update looks at every client. This pause keeps updates from slowing it."""
 
 
 class MoveGuards:
@@ -142,6 +139,8 @@ class MoveGuards:
     async def _review(self) -> None:
         while True:
             await trio.sleep(_REVIEW_S)
+            async for served in in_turns(self._clients.served(), _MANY):
+                self._clients.forget_ended(served)
             self._clients.expire(self._copies(), now_s=trio.current_time())
             self._changed.set()
 

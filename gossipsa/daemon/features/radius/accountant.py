@@ -193,10 +193,21 @@ class Accountant:
             self._unlearned.pop(client, None)
         return True
 
-    def review_unlearned(self, sas: Mapping[IkeSpis, CharonSa], plugin: PluginSettings, *, now: Now) -> int:
+    def unlearned(self) -> tuple[ClientId, ...]:
+        return tuple(self._unlearned)
+
+    def review_unlearned(
+        self,
+        clients: Iterable[ClientId],
+        sas: Mapping[IkeSpis, CharonSa],
+        plugin: PluginSettings,
+        *,
+        now: Now,
+    ) -> int:
         """Keep the timeouts of clients whose packets were missed. Returns how many lack their accounting."""
         missing = 0
-        for client, (state, since_s) in self._unlearned.items():
+        for client in filter(self._unlearned.__contains__, clients):
+            state, since_s = self._unlearned[client]
             ike_sa = state.ike_sa
             if now.steady_s - since_s < _LEARNED_WITHIN_S:
                 continue
@@ -210,10 +221,14 @@ class Accountant:
 
     # Counters
 
-    def to_read(self, *, now: Now) -> dict[ClientId, ServedSession]:
+    def updates_due(self, clients: Iterable[ClientId], *, now: Now) -> list[ClientId]:
+        served = self.served
+        return [each for each in clients if each in served and served[each].update_at_s <= now.steady_s]
+
+    def to_read(self, due: Iterable[ClientId]) -> dict[ClientId, ServedSession]:
         """The sessions whose SAs to read next: those with an update due, and those read longest ago."""
-        due = (item for item in self.served.items() if item[1].update_at_s <= now.steady_s)
-        return dict((*islice(due, _UPDATED_AT_ONCE), *islice(self.served.items(), _POLLED_AT_ONCE)))
+        clients = (*islice(due, _UPDATED_AT_ONCE), *islice(self.served, _POLLED_AT_ONCE))
+        return {client: self.served[client] for client in clients if client in self.served}
 
     def were_read(self, sessions: Mapping[ClientId, ServedSession], *, now: Now) -> None:
         for client, served in sessions.items():
@@ -227,9 +242,9 @@ class Accountant:
             if served.update_at_s <= now.steady_s:
                 self._submit(served.interim_update(now))
 
-    def expired(self, *, now: Now) -> dict[IkeSpis, bool]:
+    def expired(self, clients: Iterable[ClientId], *, now: Now) -> dict[IkeSpis, bool]:
         """The IKE_SAs to end because of Session-Timeout, and whether each has outlived an earlier attempt."""
-        due = {client: served for client, served in self.served.items() if served.begin_termination(now)}
+        due = {each: it for each in clients if (it := self.served.get(each)) and it.begin_termination(now)}
         for client, served in due.items():
             if served.terminations == 1:
                 self._report(Report(event="radius-session-expired", client=client))

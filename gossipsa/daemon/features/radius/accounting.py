@@ -39,6 +39,7 @@ from gossipsa.daemon.features.radius.session_file import (
 from gossipsa.daemon.features.radius.settings import RadiusSettings
 from gossipsa.errors import IkeDaemonError, KernelError
 from gossipsa.identifiers import ClientId, GatewayName
+from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.status import RadiusStatus
 from gossipsa.wire.codec import encode
 from gossipsa.wire.relayed import SESSIONS_A_MESSAGE_MAX, ReportSessions, SeekSessions
@@ -47,7 +48,7 @@ _TICK_S = 0.5
 _SETTINGS_S = 30.0
 _UNCLAIMED_S = 20.0
 """How long after its start the daemon expects to find the clients of the previous instance."""
-_AT_ONCE = 256
+_AT_ONCE, _SCANNED_AT_ONCE = 256, 1_024
 _REKEYS_A_TICK = 16
 _COPIES_MAX = 131_072
 _MESSAGES_MAX = 1_024
@@ -237,9 +238,13 @@ class RadiusAccounting:
             await trio.sleep(_TICK_S)
             self._last_live |= dict.fromkeys(self._inspection.live_peers(), _now())
             self._learn()
+            await self._review_unlearned()
             accountant.finish_departures(now=_now())
             if not self._is_busy():
-                sessions = accountant.to_read(now=_now())
+                due: list[ClientId] = []
+                async for clients in in_turns(tuple(accountant.served), _SCANNED_AT_ONCE):
+                    due += accountant.updates_due(clients, now=_now())
+                sessions = accountant.to_read(due)
                 # `CounterReader` reports a kernel that does not answer.
                 with suppress(KernelError):
                     await meter.read([sa for served in sessions.values() for sa in served.sas])
@@ -255,7 +260,12 @@ class RadiusAccounting:
             if sa is not None and self._accountant.learn(heard, sa, self._plugin, now=now):
                 del observations[port]
         self._observer.expire(now_s=now.steady_s)
-        self._unknown = self._accountant.review_unlearned(self._sas.by_spis, self._plugin, now=now)
+
+    async def _review_unlearned(self) -> None:
+        unknown, now = 0, _now()
+        async for clients in in_turns(self._accountant.unlearned(), _SCANNED_AT_ONCE):
+            unknown += self._accountant.review_unlearned(clients, self._sas.by_spis, self._plugin, now=now)
+        self._unknown = unknown
 
     async def _replicate(self) -> None:
         changed = self._accountant.changed
@@ -314,8 +324,11 @@ class RadiusAccounting:
         while True:
             await trio.sleep(_TICK_S)
             # An expired session is tried again, and the follower of charon reports its absence.
+            expired: dict[IkeSpis, bool] = {}
+            async for clients in in_turns(tuple(accountant.served), _SCANNED_AT_ONCE):
+                expired |= accountant.expired(clients, now=_now())
             with suppress(IkeDaemonError):
-                await self._sas.terminate(accountant.expired(now=_now()))
+                await self._sas.terminate(expired)
             for client in () if self._is_busy() else tuple(islice(accountant.to_rekey, _REKEYS_A_TICK)):
                 spis, served = accountant.to_rekey.pop(client, None), accountant.served.get(client)
                 if spis is not None and served is not None and served.state.ike_sa.spis == spis:

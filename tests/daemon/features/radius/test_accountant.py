@@ -71,7 +71,8 @@ class Gateway:
     def read(self, octets: int, time_s: float) -> ClientRecord:
         """Read the kernel's counter, and return the record as the replicas then have it."""
         self.ledger.read(INBOUND, Traffic(octets), changes_before=self.ledger.changes)
-        self.accountant.were_read(self.accountant.to_read(now=at(time_s)), now=at(time_s))
+        due = self.accountant.updates_due(self.accountant.served, now=at(time_s))
+        self.accountant.were_read(self.accountant.to_read(due), now=at(time_s))
         value = encode(self.accountant.served[CLIENT].snapshot(at(time_s)))
         return replace(RECORD, attachments=with_attachment((), ATTACHMENT, value))
 
@@ -177,7 +178,7 @@ def test_a_roaming_clients_traffic_is_counted_once(roam: str) -> None:
 def test_charons_own_session_is_left_to_charon() -> None:
     gateway = connected()
     gateway.read(10, 200)
-    assert gateway.accountant.expired(now=at(200)) == {}
+    assert gateway.accountant.expired(gateway.accountant.served, now=at(200)) == {}
     gateway.depart(OwnershipCause.DISCONNECTED, 10, 200)
     assert gateway.sent + gateway.stops(1000) == []
 
@@ -185,7 +186,10 @@ def test_charons_own_session_is_left_to_charon() -> None:
 def test_after_charons_restart_the_timeout_is_enforced_first_politely() -> None:
     gateway = connected()
     gateway.accountant.charon_restarted(now=at(10))
-    expired = [gateway.accountant.expired(now=at(time_s)) for time_s in (99, 100, 100.5, 101)]
+    expired = [
+        gateway.accountant.expired(gateway.accountant.served, now=at(time_s))
+        for time_s in (99, 100, 100.5, 101)
+    ]
     assert expired == [{}, {SPIS: False}, {}, {SPIS: True}]
     gateway.depart(OwnershipCause.DISCONNECTED, 0, 104)
     assert [request.cause for request in gateway.sent] == [TerminateCause.SESSION_TIMEOUT]
@@ -212,7 +216,9 @@ def test_a_client_that_returns_after_its_stop_gets_a_new_session_with_the_old_de
     (start,) = replica.sent
     assert (start.status, start.session.key(CLIENT).session_id) == (StatusType.START, b"1-7+60")
     assert replica.accountant.served[CLIENT].usage == Usage()
-    assert [bool(replica.accountant.expired(now=at(time_s))) for time_s in (99, 100)] == [False, True]
+    assert [
+        bool(replica.accountant.expired(replica.accountant.served, now=at(time_s))) for time_s in (99, 100)
+    ] == [False, True]
 
 
 def test_a_restart_counts_the_traffic_that_it_missed_even_without_replicas(tmp_path: Path) -> None:
@@ -244,4 +250,7 @@ def test_a_client_whose_start_was_missed_is_counted() -> None:
     gateway.arrive(
         replace(RECORD, state=replace(RECORD.state, ike_sas=(ike_sa,))), OwnershipCause.CONNECTED, 0
     )
-    assert [gateway.accountant.review_unlearned({}, PLUGIN, now=at(time_s)) for time_s in (1, 10)] == [0, 1]
+    assert [
+        gateway.accountant.review_unlearned(gateway.accountant.unlearned(), {}, PLUGIN, now=at(time_s))
+        for time_s in (1, 10)
+    ] == [0, 1]

@@ -72,7 +72,7 @@ class PolicyCheck:
         # Later readings may add SAs to `sas` whose policies are newer than the listing.
         older, suspects = tuple(sas.values()), set[SaId]()
         usable = await _usable_reqids(await self._listed(), sas)
-        async for some in in_turns(older, 8 * _AT_ONCE):
+        async for some in in_turns(older, 4 * _AT_ONCE):
             suspects.update(sa.id for sa in some if sa.reqid not in usable and sa.id in served)
         self.unusable, self._suspects = suspects & self._suspects, suspects
 

@@ -115,7 +115,7 @@ class XfrmWatch:
         self._must_list = False
         for key in before.keys() - listed.keys():
             self._missing.setdefault(key, trio.current_time() + GRACE_S)
-        async for keys in in_turns(tuple(listed), 16 * _AT_ONCE):
+        async for keys in in_turns(tuple(listed), 4 * _AT_ONCE):
             for key in keys:
                 if policies.get(key) is before.get(key) and not is_own_selector(key[0]):
                     policies[key] = listed[key]
