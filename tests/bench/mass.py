@@ -87,7 +87,7 @@ def _failover_rows(name: str, run: Run, clients: int) -> Iterator[tuple]:
     if name == "redirect":
         clients = min(clients, _SMALLER)
         label = f"redirect of {clients:,}"
-    floors, found = run("floors", clients, cores=1), run(name, clients)
+    found, floors = run(name, clients), run("floors", clients, cores=1)
     yield f"{label}: outage, s", found["outage_s"]
     if name == "reboot":
         yield "  drain, s", found["drained_s"]
@@ -106,6 +106,15 @@ def _failover_rows(name: str, run: Run, clients: int) -> Iterator[tuple]:
     yield "  the same CPU until then, less an ordinary day", whole_ms, "charon connects it", unit_ms
     yield "  longest stall while they connected, s", found["stall_s"]
     yield "  charon's timers a client", found["timers_a_client"]
+    for day, what in (("ordinary", "before, on an ordinary day"), ("idle", "with all clients idle")):
+        for gateway, role in (("a", "owner"), ("b", "standby")):
+            yield (
+                f"  {what}: {role}'s core, %",
+                100 * found[day][f"gossipsa of {gateway}"] / found[day]["elapsed"],
+            )
+    yield "  longest time between readings of a busy client's counters, s", found["reading_gap_s"]
+    yield "  gossipsa status, s", found["commands_s"]["status"]
+    yield "  refuted suspicions while commands ran", found["suspicions_in_commands"]
 
 
 def _mesh_rows(run: Run, clients: int) -> Iterator[tuple]:

@@ -94,6 +94,11 @@ class Client:
         self.request = encode_message(self._message(ExchangeType.IKE_SA_INIT, 0, payloads))
         self.transmit()
 
+    @property
+    def gateways_spi(self) -> int:
+        """The SPI of the SA on which this client sends."""
+        return int.from_bytes(self._children[self._sending].their_spi)
+
     def check_liveness(self) -> None:
         """Behind a NAT, strongSwan adds NAT detection payloads. Other clients send none."""
         self._ask(ExchangeType.INFORMATIONAL, *self._nat_detection(self.gateway) * self.is_strongswan)

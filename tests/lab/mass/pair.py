@@ -24,9 +24,11 @@ from tests.lab.inner_routes import InnerRoutes
 from tests.lab.laboratory import Laboratory
 from tests.lab.mass import client
 from tests.lab.mass.processors import Processors
+from tests.lab.mass.readings import ReadingGaps
+from tests.lab.scenarios.race import CLIENTS_VARIABLE
 from tests.lab.vrrp_pair import replace_in
 
-POOL = ip_network("10.99.128.0/17")
+POOL = ip_network(topology.POOLS if int(os.environ.get(CLIENTS_VARIABLE, "0")) > 30_000 else "10.99.128.0/17")
 REAL_CLIENTS, NEWCOMERS = 20, 6
 
 
@@ -41,7 +43,7 @@ class Pair(Laboratory):
     ) -> None:
         kind = ClientKind(service="lan" if has_address else None)
         super().__init__(results, clients=REAL_CLIENTS, bystanders=0, newcomers=NEWCOMERS, kind=kind)
-        self.processors = Processors()
+        self.processors, self.readings = Processors(), ReadingGaps()
         topology.put_gateways_in_one_rack(clients=topology.CLIENT_HOSTS)
         first = topology.GATEWAY["a"]
         self.address = kind.gateway_address(first)
@@ -79,12 +81,13 @@ class Pair(Laboratory):
             self.processors.assign(name, charon=charon.pid)
 
     def start_daemons(self, *, reserves_leases: bool = True) -> None:
-        self.start_gossipsa(
-            replicas=1 if self._absent else 2,
-            without=self._absent,
-            ike="reserve_leases = true\n" * reserves_leases,
-            kernel="" if self._absent else "announce_own_clients = true\n",
-        )
+        with self.readings.installed():
+            self.start_gossipsa(
+                replicas=1 if self._absent else 2,
+                without=self._absent,
+                ike="reserve_leases = true\n" * reserves_leases,
+                kernel="" if self._absent else "announce_own_clients = true\n",
+            )
         for name in self.nodes:
             self._assign(name)
 

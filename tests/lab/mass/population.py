@@ -8,9 +8,9 @@ import heapq
 import socket
 import time
 from collections import defaultdict, deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 from ipaddress import IPv4Address, ip_network
 from itertools import count, pairwise
@@ -118,6 +118,13 @@ class Population:
                 # The golden ratio spreads them evenly, and not in the order of their takeover.
                 self._after(at * 0.6180339 % 1 * period_s, partial(habit, client, at * 0.6180339 % 1))
         self.every(_SAMPLE_INTERVAL_S, self._sample)
+
+    @contextmanager
+    def pinging(self, client: Client) -> Iterator[None]:
+        """Have one client ping ten times a second."""
+        before, self.sample, self.is_sampling = self.sample, [client], True
+        yield
+        self.sample, self.is_sampling = before, False
 
     def rekey_impatiently(self, clients: Sequence[Client]) -> None:
         """Have the clients rekey, and repeat their requests often enough to meet each step of an import."""

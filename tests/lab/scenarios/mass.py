@@ -1,6 +1,7 @@
 """A pair with thousands of clients, for `make bench`. `GOSSIPSA_LAB_CLIENTS` has their number."""
 
 import gc
+import json
 import os
 import re
 import signal
@@ -8,6 +9,7 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import chdir, closing, contextmanager
+from functools import partial
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
@@ -44,6 +46,9 @@ FAULTS = (
 _FALSE_ALARMS = {"gateway-failed": "false_failures", "gateway-suspected": "false_suspicions"}
 _NOT_SERVED = ("client-not-served", "address-unreachable")
 _STEADY_S = 10.0
+_DAY_S, _CLIENTS_A_DAY_S = 60.0, 150
+"""With many clients, some chores come only once a minute, and a measurement must include them."""
+_COMMANDS = ("status", "clients", "members", "addresses", "rehearse", "history", "metrics", "doctor")
 _ONE_CORE = 1.05
 """The kernel counts CPU time in whole ticks."""
 
@@ -194,9 +199,11 @@ def _failover(results: Path, fault: Callable[[Pair, Population], Findings], *, h
         pair.start_daemons()
         pair.connect_clients()
         with _crowd(pair, all_follow=not has_address) as crowd:
-            for step in (_connect, _stay, lambda *both: _take_over(*both, fault), _call_roll, _check_cores):
-                print(figures := step(pair, crowd), flush=True)
-                found |= figures
+            take_over = partial(_take_over, fault=fault)
+            for step in (_connect, _stay, _run_commands, take_over, _call_roll, _check_cores):
+                found |= step(pair, crowd)
+                # A large run takes long, and may fail in a later step.
+                (results / "so_far.json").write_text(json.dumps(found, indent=1))
         down = range(found.pop("down_ns"), found.pop("up_ns"))
         for event, key in _FALSE_ALARMS.items():
             found[key] = sum(
@@ -250,17 +257,40 @@ def _ask_while_copies_lag(pair: Pair, connected: int) -> Findings:
 
 
 def _stay(pair: Pair, crowd: Population) -> Findings:
-    """Measure an ordinary day, on which each reading finds new counters for all active clients."""
+    """Measure idle clients, then active ones that send every second, and then an ordinary day."""
+    day_s, busy = min(_DAY_S, max(_STEADY_S, len(crowd.clients) / _CLIENTS_A_DAY_S)), crowd.active[0]
+    time.sleep(3)
+    with _costs(pair) as idle:
+        time.sleep(day_s)
     usual_s, crowd.traffic_interval_s = crowd.traffic_interval_s, 1.0
     crowd.begin_habits()
     time.sleep(3)
     with _costs(pair) as costs:
         time.sleep(_STEADY_S)
     crowd.traffic_interval_s = usual_s
+    # This client rekeys as its habits begin, and then not for an hour.
+    with crowd.pinging(busy):
+        time.sleep(1)
+        pair.readings.watch(busy.gateways_spi)
+        with _costs(pair) as ordinary:
+            time.sleep(day_s)
+        gap_s = pair.readings.longest_s()
+    return {"idle": idle, "steady": costs, "ordinary": ordinary, "reading_gap_s": gap_s}
+
+
+def _run_commands(pair: Pair, _: Population) -> Findings:
+    """Ask the owner what an operator would ask."""
+
+    def count_suspicions() -> int:
+        return sum(node.count_logged("gateway-suspected") for node in pair.nodes.values())
+
+    before, took_s = count_suspicions(), {}
+    for name in _COMMANDS:
+        began_s = time.time()
+        pair.nodes["a"].command(name, timeout_s=120)
+        took_s[name] = round(time.time() - began_s, 2)
     time.sleep(1)
-    with _costs(pair) as ordinary:
-        time.sleep(_STEADY_S)
-    return {"steady": costs, "ordinary": ordinary}
+    return {"commands_s": took_s, "suspicions_in_commands": count_suspicions() - before}
 
 
 def _cut_power(pair: Pair, crowd: Population) -> Findings:
