@@ -103,7 +103,7 @@ class OneHost:
         self.owned = SimpleNamespace(has_settled=True, attach=self._attach)
         monkeypatch.setenv("STRONGSWAN_CONF", str(directory / "strongswan.conf"))
         monkeypatch.setenv("SWANCTL_DIR", str(directory))
-        monkeypatch.setattr("gossipsa.daemon.features.leases.gate._load", self._load)
+        monkeypatch.setattr("gossipsa.daemon.features.leases.gate.load_nftables", self._load)
         monkeypatch.setattr("gossipsa.daemon.features.leases.gate.udp_listeners", tuple)
         monkeypatch.setattr("gossipsa.daemon.features.leases.host.Placeholders", lambda *_: self.charon)
         # The mock clock would jump while a thread works.
