@@ -21,13 +21,13 @@ RESTARTED = "A move restarted charon's retransmissions"
 STOPPED = "A key outlived its lifetime while gossipsa was stopped"
 _WITHOUT_DAEMON = ("fault gossipsa-stop.owner", "fault gossipsa-hang.owner")
 _DISTURBING = ("fault", "mistake", "corrupt", "set-back", "failback", "upgrade", "roll-back")
-_RELOADING = ("reload", "add-user", "remove-user")
+_RELOADING = ("reload", "add-user", "remove-user", "load", "save", "retransmit")
 _AFTER_S, _AFTER_RELOAD_S = 15.0, 45.0
 
 
 def findings(record: Record) -> Iterator[Finding]:
     for spi, key in record.keys.items():
-        timers, age_s = record.timers.get(key.client), key.used_s - key.first_s
+        timers, age_s = record.timers_of(key), key.used_s - key.first_s
         if timers and age_s > (hard_s := timers.hard_s(key.kind)) + SLACK_S:
             text = f"{key.kind} {spi} of {key.client} is used for {age_s:.0f} s; its lifetime is {hard_s} s"
             is_stopped = any(
@@ -39,7 +39,7 @@ def findings(record: Record) -> Iterator[Finding]:
             )
             yield Finding(key.first_s + hard_s, text, [key.client], STOPPED * is_stopped)
     for each in record.overstays:
-        interval_s, longer_s = record.timers[each.client].interval_s, each.seen_s - each.twin_gone_s
+        interval_s, longer_s = record.interval_s(each.client), each.seen_s - each.twin_gone_s
         if longer_s > interval_s + SLACK_S:
             text = (
                 f"{each.client} has gone, but its session stays at least {longer_s:.0f} s longer than "
@@ -79,9 +79,9 @@ def pause_s(client: str, at_s: float, record: Record, *, within_s: float = 0.0) 
     if any(is_near(each, _HANDSHAKE_S) for each in record.handshakes_s.get(client, ())):
         # The probes follow a new virtual IP with the monitor's next reading.
         return SLACK_S
-    timers = record.timers[client]
     keys = (each for each in record.keys.values() if (each.client, each.kind) == (client, CHILD_SA))
-    expired_s = (each.first_s + timers.life for each in keys if not timers.rekey)
+    timed = ((each, timers) for each in keys if (timers := record.timers_of(each)))
+    expired_s = (each.first_s + timers.life for each, timers in timed if not timers.rekey)
     return _RECREATED_S if any(is_near(each, SLACK_S) for each in expired_s) else 0.0
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from tests.lab.acceptance.chaos.layouts import LAYOUTS
 from tests.lab.acceptance.chaos.mistakes import ON_A_LAN, mistake_of, playable_mistakes
 from tests.lab.acceptance.chaos.nuisances import NUISANCES
-from tests.lab.acceptance.chaos.timers import NAMES, Timers, is_timer, timers_of
+from tests.lab.acceptance.chaos.timers import EDITABLE, NAMES, Timers, is_timer, timers_of
 from tests.lab.acceptance.matrix.faults import CELLS, cells_of
 
 CLIENTS_MAX = 50
@@ -35,6 +35,7 @@ EXCHANGES = ("connect", "reauth", "rekey", "rekey-ike", "roam")
 GATEWAY_REKEYS = ("gateway-rekey", "gateway-rekey-ike")
 EXPULSIONS = ("expel", "log-off")
 """The operator ends a session, and the client does not leave by itself."""
+EDITS = ("load", "save")
 MEETING = (*EXCHANGES, "wake", "sleep", "new-port", "disconnect", "vanish")
 """The actions that any fault can meet. A drain can also meet `expel`."""
 
@@ -69,6 +70,7 @@ _UNABLE = {
     **{verb: {"refuses-rekeys"} for verb in ("gateway-rekey", "set-back")},
     **{verb: {"policed"} for verb in ("sleep", "vanish")},  # DPD would end it at an unknown step.
 }
+_NUMBER = re.compile(r"\d+(\.\d+)?")
 _OF_IDLE_STANDBY = ("outer-isolated", "outer-filtered")
 
 
@@ -97,6 +99,8 @@ class Step:
         return " ".join((self.verb, *self.arguments, *(("while", self.meets.text) if self.meets else ())))
 
     def only_for(self, clients: Collection[str]) -> Step | None:
+        if self.verb in EDITS and self.arguments[0] not in clients:
+            return None
         if self.verb not in ACTIONS:
             return Step(self.verb, self.arguments, self.meets and self.meets.only_for(clients))
         names = tuple(each for each in self.arguments if each in clients)
@@ -260,10 +264,21 @@ class History:
         if verb in ("failback", "upgrade", "roll-back", "predict", "mistake", "nuisance"):
             _require(not self.open_faults, "this needs a healthy mesh; write `repair` first")
         match verb, arguments:
-            case "wait", [seconds] if re.fullmatch(r"\d+(\.\d+)?", seconds):
+            case "wait", [seconds] if _NUMBER.fullmatch(seconds):
                 pass
             case "check" | "reload" | "predict" | "newcomer" | "time-out", []:
                 pass
+            case "load" | "save", [name, *changes]:
+                _require(
+                    name in self.timers and not self.timers[name].reauth,
+                    "name a client that has timers, but not reauth",
+                )
+                _require(
+                    all(is_timer(each) and each.partition("=")[0] in EDITABLE for each in changes),
+                    f"write =SECONDS after {', '.join(EDITABLE)}",
+                )
+            case "retransmit", [_, _, tries] if tries.isdecimal() and all(map(_NUMBER.fullmatch, arguments)):
+                _require(bool(self.timers), "give a client timers, so that the monitor runs")
             case "failback", []:
                 _require(self.layout != "sites", "this layout has no service address to move back")
             case "upgrade" | "roll-back", [gateway]:
@@ -301,6 +316,7 @@ class History:
                 raise HistoryError(
                     "write wait SECONDS, fault CELL [while ACTION CLIENTS], repair, mistake NAME [anyway], "
                     "check, reload, failback, predict, newcomer, time-out, upgrade GATEWAY, "
+                    "load CLIENT TIMERS, save CLIENT TIMERS, retransmit TIMEOUT BASE TRIES, "
                     f"roll-back GATEWAY, nuisance NAME, or clients after {', '.join(ACTIONS)}"
                 )
         return Step(verb, tuple(arguments))

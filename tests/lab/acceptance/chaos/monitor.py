@@ -11,7 +11,7 @@ from tests.lab.acceptance.chaos.devices import Twins
 from tests.lab.acceptance.chaos.lab import Lab
 from tests.lab.acceptance.chaos.probes import Probes
 from tests.lab.acceptance.chaos.record import Key, Lapse, Overstay, Record
-from tests.lab.acceptance.chaos.timers import CHILD_SA, IKE_SA
+from tests.lab.acceptance.chaos.timers import CHILD_SA, IKE_SA, listed_age_s
 from tests.lab.acceptance.matrix.mesh import HEALTHY
 from tests.lab.vici_client import Message, ViciError
 
@@ -73,10 +73,18 @@ class Monitor:
             return
         keys = [each for each in list(self._record.keys.values()) if each.client == name]
         # The newest keys come last. Each can be older than its first reading, and expire before the next.
-        ages_s = {each.kind: now_s + 2 * INTERVAL_S - each.first_s for each in keys}
+        newest = {each.kind: each for each in keys}
         asleep_s = now_s + INTERVAL_S - min(filter(None, away_s))
         login_s = now_s + 2 * INTERVAL_S - self._logins_s.get(name, now_s)
-        if timers.has_timed_out(ages_s, asleep_s=asleep_s, login_s=login_s):
+        # A new owner's charon applies its own lifetimes, but only from the move on.
+        running = [(kind, each.first_s, each.timers or timers) for kind, each in newest.items()]
+        running += ((kind, *imported) for kind, each in newest.items() for imported in each.imports.items())
+        last_sent_s = newest[IKE_SA].last_sent_s if IKE_SA in newest else self._lab.last_sent_s
+        times = {"asleep_s": asleep_s, "login_s": login_s, "last_sent_s": last_sent_s}
+        if timers.has_timed_out({}, **times) or any(
+            each.has_timed_out({kind: now_s + 2 * INTERVAL_S - began_s}, **times)
+            for kind, began_s, each in running
+        ):
             self._lapses[name] = Lapse(name, now_s, math.inf)
             self._record.lapses.append(self._lapses[name])
 
@@ -113,6 +121,9 @@ class Monitor:
         """The capture shows the use of a CHILD_SA. An IKE_SA counts as used while charon leaves it alone."""
         keys, now_s = self._record.keys, time.time()
         ike_sa = keys.setdefault(sa["initiator-spi"], Key(name, IKE_SA, now_s))
+        self._note_timers(ike_sa, sa)
+        if (age_s := listed_age_s(sa)) is not None and age_s <= 2 * INTERVAL_S:
+            ike_sa.last_sent_s = min(ike_sa.last_sent_s, self._lab.last_sent_s)
         if "initiator" not in sa:
             # After its own rekey, a gateway counts as the initiator.
             self._logins_s[name] = max(ike_sa.first_s, self._logins_s.get(name, 0))
@@ -120,7 +131,15 @@ class Monitor:
             ike_sa.used_s = before_s
         for child in sa.get("child-sas", {}).values():
             if "spi-out" in child:
-                keys.setdefault(child["spi-out"], Key(name, CHILD_SA, now_s))
+                self._note_timers(keys.setdefault(child["spi-out"], Key(name, CHILD_SA, now_s)), child)
+
+    def _note_timers(self, key: Key, sa: Message) -> None:
+        if key.client in self._record.edited and (age_s := listed_age_s(sa)) is not None:
+            timers, began_s = self._record.timers[key.client].as_listed(key.kind, sa), time.time() - age_s
+            key.timers = key.timers or timers
+            is_imported = began_s > max(key.imports, default=key.first_s) + INTERVAL_S
+            if is_imported and timers != key.timers:
+                key.imports[began_s] = timers
 
     def _note_overstay(self, name: str, at_s: float) -> None:
         """A client can be in no charon while it moves, so only its twin's return ends an overstay."""

@@ -22,6 +22,8 @@ _VERBS = (
     "lose",
     *("talk", "roam", "sleep", "wake", "wake", "connect", "connect") * 2,
 )
+_RETRANSMISSIONS = ("4 1.8 3", "2 2 3", "4 1.8 5")
+"""charon then gives up after 47, 30 and 165 s."""
 _MAINTENANCE = (
     ("drain.owner",),
     ("reboot.owner",),
@@ -69,6 +71,7 @@ class _Chronicler(Author):
         events = itertools.cycle(("maintenance", "failback", "fault", "maintenance"))
         while left_s := left_s - self._write_quiet_time(min(left_s, dice.randint(*_QUIET_S))):
             history.add("")
+            self._write_edits()
             event = next(events)
             if event != "maintenance" and history.layout == "pair":
                 history.add(f"nuisance {next(nuisances)}")
@@ -78,6 +81,22 @@ class _Chronicler(Author):
                 for cell in [dice.choice(faults)] if event == "fault" else next(maintenance):
                     self._write_cell(cell)
             self._renew_keys()
+
+    def _write_edits(self) -> None:
+        """Each edit starts from the client's first timers. An IKE_SA or its CHILD_SA is always rekeyed."""
+        dice, history = self._dice, self.history
+        able = {name: each for name, each in history.timers.items() if not each.reauth}
+        for name in dice.sample(sorted(able), len(able) // 3):
+            timers, margin_s = able[name], able[name].life - able[name].rekey
+            changes = ["", f"ike-rekey={timers.ike_rekey // 2}", f"ike-rekey={2 * timers.ike_rekey}"]
+            if timers.rekey and "refuses-rekeys" not in history.clients[name]:
+                changes += ("ike-rekey=0", "rekey=0 life=0")
+                changes += (
+                    f"rekey={each} life={each + margin_s}" for each in (timers.rekey // 2, 2 * timers.rekey)
+                )
+            history.add(f"{dice.choice(('load', 'load', 'save'))} {name} {dice.choice(changes)}".rstrip())
+        if dice.random() < 0.4:
+            history.add(f"retransmit {dice.choice(_RETRANSMISSIONS)}")
 
     def _write_cell(self, cell: str) -> None:
         if self.history.layout == "sites":

@@ -14,7 +14,7 @@ from tests.lab.acceptance.chaos.actions import Actions
 from tests.lab.acceptance.chaos.aging import SLACK_S
 from tests.lab.acceptance.chaos.answers import Trial
 from tests.lab.acceptance.chaos.evidence import note_events, note_packets
-from tests.lab.acceptance.chaos.history import EXCHANGES, History, Step
+from tests.lab.acceptance.chaos.history import EDITS, EXCHANGES, History, Step
 from tests.lab.acceptance.chaos.lab import Lab
 from tests.lab.acceptance.chaos.mistakes import VRRP
 from tests.lab.acceptance.chaos.monitor import Monitor
@@ -22,7 +22,7 @@ from tests.lab.acceptance.chaos.nuisances import NUISANCES
 from tests.lab.acceptance.chaos.predictions import Forecast
 from tests.lab.acceptance.chaos.probes import Probes
 from tests.lab.acceptance.chaos.record import Check, ClientView, Played, Record, Served, Session
-from tests.lab.acceptance.chaos.timers import GIVE_UP_S
+from tests.lab.acceptance.chaos.timers import GIVE_UP_S, edited
 from tests.lab.acceptance.clients import ACCESS
 from tests.lab.acceptance.console import say
 from tests.lab.acceptance.gateway import Gateway
@@ -78,6 +78,7 @@ class Player:
             is_routed=history.layout == "routed",
             has_ha_pools=inventory.has_ha_pools(lab.gateways[0]),
             timers=history.timers,
+            edited={each.arguments[0] for each in history.steps if each.verb in EDITS},
         )
         self._monitor = Monitor(lab, self._clients, self._record, self._probes)
         self._vanished: set[str] = set()
@@ -107,6 +108,9 @@ class Player:
             for fault in reversed(self._faults):
                 with contextlib.suppress(*_ERRORS):
                     next(fault.injection, None)
+        if any(each.verb == "retransmit" for each in self._history.steps):
+            with contextlib.suppress(*_ERRORS):
+                self._lab.tune_retransmission()
         record.incidents = [each for gateway in self._lab.gateways for each in gateway.incidents()]
         record.alarms = [it for each in self._lab.gateways for it in each.logged("event=client-not-served")]
         if record.timers:
@@ -147,7 +151,7 @@ class Player:
         played = Played(step, time.time(), position=self._position)
         self._record.steps.append(played)
         action = step.meets or step
-        timed = [name for name in action.arguments if name in self._record.timers]
+        timed = [name for name in action.arguments if name in self._record.timers and step.verb not in EDITS]
         if step.verb in ("corrupt", "set-back", "mistake"):
             self._note_names()
         match step.verb:
@@ -167,6 +171,13 @@ class Player:
                 played.is_turned_away = not self._lab.admits_newcomer(entrance)
             case "reload":
                 self._lab.reload()
+            case "load" | "save":
+                name, *changes = step.arguments
+                traits = edited(self._history.clients[name], changes)
+                self._lab.edit(self._clients[name], traits, loads=step.verb == "load")
+            case "retransmit":
+                timeout_s, base, tries = step.arguments
+                self._lab.tune_retransmission(float(timeout_s), float(base), int(tries))
             case "failback":
                 self._lab.fail_back()
                 self._check()
@@ -217,7 +228,7 @@ class Player:
 
     def _wait_for_timers(self) -> None:
         """Wait until the control has given up on the vanished twins, and the mesh has had its time too."""
-        intervals_s = {name: self._record.timers[name].interval_s for name in self._vanished}
+        intervals_s = {name: self._record.interval_s(name) for name in self._vanished}
         longest_s = max(intervals_s.values(), default=0) + 2 * SLACK_S
 
         def have_gone(side: int) -> bool:

@@ -1,11 +1,12 @@
 """What was observed during one history. Times are in seconds of the wall clock."""
 
 import dataclasses
+import math
 from collections.abc import Sequence
 
 from tests.lab.acceptance.chaos.history import Step
 from tests.lab.acceptance.chaos.predictions import Prediction, Result
-from tests.lab.acceptance.chaos.timers import Timers
+from tests.lab.acceptance.chaos.timers import LAST_RETRANSMISSION_S, Timers
 from tests.lab.acceptance.matrix.mesh import Status
 
 HISTORY_FILE, SHORT_FILE, RECORD_FILE = "played.history", "short.history", "record.json"
@@ -30,6 +31,12 @@ class Key:
     first_s: float
     used_s: float = 0.0
     """When a gateway last used it."""
+    timers: Timers | None = None
+    """After an edit of its client's lifetimes: those that it was negotiated with."""
+    imports: dict[float, Timers] = dataclasses.field(default_factory=dict)
+    """The other lifetimes that gateways have given it since, by when those began."""
+    last_sent_s: float = LAST_RETRANSMISSION_S
+    """When charon sends a request on an IKE_SA for the last time."""
 
 
 @dataclasses.dataclass
@@ -229,6 +236,8 @@ class Record:
     names: dict[str, str] = dataclasses.field(default_factory=dict)
     """The client for each ID that the gateways have shown at a check, or around an injected corruption."""
     timers: dict[str, Timers] = dataclasses.field(default_factory=dict)
+    edited: set[str] = dataclasses.field(default_factory=set)
+    """The clients whose lifetimes the history changes."""
     """Of the clients that have any. Only then does the monitor run."""
     keys: dict[str, Key] = dataclasses.field(default_factory=dict)
     """By their SPIs, from the monitor and the capture."""
@@ -246,3 +255,15 @@ class Record:
     """When the capture shows an IKE_SA_INIT to or from each client that reauthenticates on a timer."""
     esp_packets: int = 0
     repeated_sequence_numbers: int = 0
+
+    def timers_of(self, key: Key) -> Timers | None:
+        """Return None if they are unknown, as for an edited client's key that was gone before a reading."""
+        return key.timers if key.client in self.edited else self.timers.get(key.client)
+
+    def interval_s(self, client: str) -> float:
+        """Return how long a gateway may leave a silent client alone, with its latest keys."""
+        latest = {
+            each.kind: each for each in list(self.keys.values()) if each.client == client and each.timers
+        }
+        due_s = (each.timers.due_s(kind) for kind, each in latest.items())
+        return max(self.timers[client].interval_s, min(filter(math.isfinite, due_s), default=0))

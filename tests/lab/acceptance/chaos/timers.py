@@ -2,11 +2,13 @@
 
 import dataclasses
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 IKE_SA, CHILD_SA = "IKE_SA", "CHILD_SA"
 LAST_RETRANSMISSION_S, GIVE_UP_S = 89.5, 165.0
 """With charon's defaults, from a request's first transmission."""
+EDITABLE = ("ike-rekey", "rekey", "life", "inactivity")
+"""The timers that the operator can change in a history."""
 _EARLY_S = 10
 """A client reauthenticates this long before its gateway's `reauth_time`."""
 
@@ -25,6 +27,7 @@ class Timers:
     rekey: int = 3600
     life: int = 3960
     rand: int = 0
+    inactivity: int = 0
     own_rekey: int = 3600
     own_life: int = 3960
 
@@ -38,7 +41,8 @@ class Timers:
 
     @property
     def gateway_child_options(self) -> str:
-        return f"rekey_time = {self.rekey}\nlife_time = {self.life}\nrand_time = {self.rand}"
+        idle = f"inactivity = {self.inactivity}\n" if self.inactivity else ""
+        return f"{idle}rekey_time = {self.rekey}\nlife_time = {self.life}\nrand_time = {self.rand}"
 
     @property
     def own_options(self) -> str:
@@ -61,7 +65,22 @@ class Timers:
     def hard_s(self, kind: str) -> float:
         return self.due_s(kind) + self.ike_over if kind == IKE_SA else self.life or math.inf
 
-    def has_timed_out(self, ages_s: dict[str, float], *, asleep_s: float, login_s: float = 0.0) -> bool:
+    def as_listed(self, kind: str, sa: Mapping[str, str]) -> Timers:
+        """Return these with the times that charon lists for an SA. An edit does not change `ike_over`."""
+        age_s = listed_age_s(sa)
+        rekey_s, life_s = (age_s + int(sa[it]) if it in sa else 0 for it in ("rekey-time", "life-time"))
+        if kind == IKE_SA:
+            return dataclasses.replace(self, ike_rekey=rekey_s)
+        return dataclasses.replace(self, rekey=rekey_s, life=life_s, rand=0)
+
+    def has_timed_out(
+        self,
+        ages_s: dict[str, float],
+        *,
+        asleep_s: float,
+        login_s: float = 0.0,
+        last_sent_s: float = LAST_RETRANSMISSION_S,
+    ) -> bool:
         """Tell whether a sleeper with keys and a login of these ages could lose a plain gateway's session."""
         if 0 < self.reauth <= login_s:
             return True
@@ -69,10 +88,20 @@ class Timers:
             return True
         overdue_s = (age_s + self.rand - self.due_s(kind) for kind, age_s in ages_s.items())
         unanswered_s = asleep_s if self.dpd_delay else min(asleep_s, max(overdue_s, default=0))
-        return unanswered_s >= LAST_RETRANSMISSION_S
+        return unanswered_s >= last_sent_s
 
 
 NAMES = tuple(each.name.replace("_", "-") for each in dataclasses.fields(Timers))
+
+
+def listed_age_s(sa: Mapping[str, str]) -> int | None:
+    """Return how long charon's timers of an SA have run; None in a state in which it lists none."""
+    age = sa.get("established") or sa.get("install-time")
+    return None if age is None else int(age)
+
+
+def edited(traits: Iterable[str], changes: Iterable[str]) -> frozenset[str]:
+    return frozenset({each.partition("=")[0]: each for each in (*traits, *changes)}.values())
 
 
 def is_timer(trait: str) -> bool:
