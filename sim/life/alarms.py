@@ -16,6 +16,7 @@ from sim.engine.observations import EventReported, Observation
 from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
 from sim.faults.schedule import Fault
 from sim.life.device import Device
+from sim.timers.timed_daemon import timed
 from sim.world.cluster import Cluster
 from sim.world.habits import Quirk
 
@@ -147,7 +148,7 @@ class AlarmsAreExplained(Checker):
             return False
         if device.reachable_ns is None:
             return twins is not None and not twins.session.is_rekeying_ike_sa
-        is_last = known.session.sendings_since(0) == len(self.cluster.settings.ike_waits_ns)
+        is_last = known.session.sendings_since(0) == len(timed(known.session).waits_ns)
         return is_last and not known.session.sendings_since(device.reachable_ns)
 
     def _reasons(self) -> Iterator[tuple[str, bool]]:

@@ -5,6 +5,7 @@ from random import Random
 
 from sim.engine.random_streams import RandomStreams
 from sim.faults.schedule import Fault, Schedule
+from sim.life.edits import LOAD, RETRANSMIT, SAVE
 from sim.life.entries import GATEWAYS, OWN, STANDBYS
 from sim.world.habits import REFUSING_REKEYS, Quirk
 
@@ -38,6 +39,10 @@ _FAILED_BACK = 0.6
 """The chance that the operator brings the clients back after a drain, by draining the other gateways."""
 _MISTAKEN = 0.4
 """The chance of a wrong firewall rule in a calm period that is long enough."""
+_EDITED = 0.5
+"""The chance that the operator edits settings in a run."""
+_RETRANSMISSIONS = ("4000 180 5", "4000 180 3", "2000 200 2", "2000 150 2", "1000 150 1", "4000 150 7")
+"""charon then gives up after 165, 47, 14, 9.5, 2.5 and 197 s."""
 _CALM_S = (60, 160)
 """The time between two faults or pieces of maintenance."""
 
@@ -57,13 +62,21 @@ def draw_life_schedule(seed: int) -> Schedule:
     if random.random() < 0.2:
         faults.append(Fault(0, "defer", ("off",)))
     work = list(_operate(streams.stream("operator"), gateways, end_ms))
+    edits = streams.stream("edits")
+    if is_edited := edits.random() < _EDITED:
+        for _ in range(edits.randrange(3)):
+            at_ms = edits.choice((0, edits.randrange(end_ms)))
+            faults.append(Fault(at_ms, RETRANSMIT, tuple(edits.choice(_RETRANSMISSIONS).split())))
     for name in clients:
         own = streams.stream("life of", name)
         quirks = own.choice((*_KINDS, _WINDOWS) if service else _KINDS)
         if service and own.random() < 0.4:
             quirks += (Quirk.NAT,)
         faults += (Fault(0, "quirk", (name, each.value)) for each in quirks)
-        faults += _draw_lifetimes(own, name, rekey_s, refuses=not REFUSING_REKEYS.isdisjoint(quirks))
+        drawn = list(_draw_lifetimes(own, name, rekey_s, refuses=not REFUSING_REKEYS.isdisjoint(quirks)))
+        faults += drawn
+        if is_edited:
+            faults += _edit(streams.stream("edits of", name), drawn[0], end_ms)
         faults += _live(own, name, gateways, work, end_ms, may_nat=bool(service))
     if service:
         faults += _make_mistakes(streams.stream("mistakes"), gateways, work, end_ms)
@@ -110,6 +123,24 @@ def _draw_lifetimes(random: Random, name: str, longest_s: int, *, refuses: bool)
         yield Fault(
             0, OWN, (name, *own, f"child.rekey_time={own_s}", "child.life_time=0", "child.rand_time=8")
         )
+
+
+def _edit(random: Random, first: Fault, end_ms: int) -> Iterator[Fault]:
+    """Draw edits that scale a client's first lifetimes, or turn one kind of rekey off."""
+    name, *words = first.arguments
+    original = {key: int(value) for key, value in (word.split("=") for word in words)}
+    for at_ms in sorted(random.randrange(end_ms) for _ in range(random.randrange(4))):
+        settings, factor = dict(original), random.choice((0.4, 1, 1, 3))
+        # A client that refuses rekeys of its CHILD_SA would have no time for its own.
+        scaled: tuple[str, ...] = ("rekey_time", "rand_time")
+        if original["child.rekey_time"]:
+            scaled += ("child.rekey_time", "child.rand_time", "child.life_time")
+        settings |= {key: int(original[key] * factor) for key in scaled}
+        if factor == 1:
+            off = ({"rekey_time": 0}, {"child.rekey_time": 0, "child.rand_time": 0, "child.life_time": 0})
+            settings |= random.choice((*off, {"child.inactivity": 20}, {}))
+        kind = random.choice((LOAD, LOAD, SAVE))
+        yield Fault(at_ms, kind, (name, *(f"{key}={value}" for key, value in settings.items())))
 
 
 def _operate(random: Random, gateways: Sequence[str], end_ms: int) -> Iterator[Fault]:

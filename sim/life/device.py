@@ -8,6 +8,7 @@ from sim.engine.observations import FaultInjected
 from sim.engine.virtual_clock import SECOND_NS
 from sim.timers.lifetimes import Lifetimes
 from sim.timers.timed_daemon import timed
+from sim.timers.timed_session import TimedSession
 from sim.world.client import Client
 from sim.world.cluster import Cluster
 from sim.world.habits import Lull, Quirk
@@ -19,28 +20,30 @@ _IGNORING_DEADLINES = frozenset({Quirk.WINDOWS, Quirk.ANDROID})
 """These clients do not reauthenticate when asked (RFC 4478), so the gateway ends their sessions."""
 
 
+def without_draws(settings: Lifetimes) -> Lifetimes:
+    """Return the settings for a twin, which gets its client's draws instead."""
+    return replace(settings, rand_time=0, child=replace(settings.child, rand_time=0))
+
+
 class Device:
     """One client of the mesh, and its twin at the plain gateway.
-
-    Args:
-        twin_lifetimes: the plain gateway's settings, in which each connection enters its deadline.
 
     Attributes:
         ended_ns: when its user or the operator ended its session, or it vanished; None while it wants one.
         reachable_ns: since when it has been awake, with a working line; None while it is not.
         deadline_ns: when its connection has to reauthenticate.
+        settings: those that its connection has had on the gateways, beginning with its login.
     """
 
-    def __init__(
-        self, name: str, mesh: Cluster, plain: Cluster, twin_lifetimes: dict[str, Lifetimes]
-    ) -> None:
+    def __init__(self, name: str, mesh: Cluster, plain: Cluster) -> None:
         self.name, self.mesh, self.plain = name, mesh, plain
         self.ended_ns: int | None = None
         self.reachable_ns: int | None = 0
         self.deadline_ns: int | None = None
         self.has_vanished = False
         self.connected_ns = 0
-        self._twin_lifetimes = twin_lifetimes
+        self.settings = [mesh.settings.lifetimes[name]]
+        self._followed: TimedSession | None = None
         self._clock = mesh.clock
         self._lulls: list[Lull] = []
         self._outages = 0
@@ -64,27 +67,45 @@ class Device:
         return bool(self._lulls or self._outages)
 
     @property
-    def has_overstayed(self) -> bool:
-        """True from `over_time` after a deadline for reauthentication, when the settings end the session.
+    def overstays_ns(self) -> int | None:
+        """`over_time` after a deadline for reauthentication, when the settings end the session.
 
         charon grants that time again with each rekey of the IKE_SA. gossipsa does not, for a moved client.
         """
-        over_ns = self.mesh.settings.lifetimes[self.name].over_time * SECOND_NS
-        return self.deadline_ns is not None and self._clock.now_ns > self.deadline_ns + over_ns
+        return None if self.deadline_ns is None else self.deadline_ns + self.settings[0].over_time * SECOND_NS
+
+    @property
+    def has_overstayed(self) -> bool:
+        return self.overstays_ns is not None and self._clock.now_ns > self.overstays_ns
 
     def connected(self) -> None:
         """Connect the twin, because the client has connected. Both get the same deadline."""
         known = self.mesh.gateway_side(self.client)
         assert known is not None
-        self.deadline_ns, self.connected_ns = timed(known.session).reauth_ns, self._clock.now_ns
-        if self.deadline_ns is not None:
-            seconds = (self.deadline_ns - self._clock.now_ns) // SECOND_NS
-            self._twin_lifetimes[self.name] = replace(self._twin_lifetimes[self.name], reauth_time=seconds)
-        self.plain.connect(self.name, int(self.name[1:]), self.plain.hosts["g1"])
+        session = self._followed = timed(known.session)
+        self.deadline_ns, self.connected_ns = session.reauth_ns, self._clock.now_ns
+        self.settings, plain = [session.lifetimes], self.plain.hosts["g1"]
+        seconds = 0 if self.deadline_ns is None else (self.deadline_ns - self._clock.now_ns) // SECOND_NS
+        plain.lifetimes[self.name] = replace(without_draws(session.lifetimes), reauth_time=seconds)
+        self.plain.connect(self.name, int(self.name[1:]), plain)
         self.ended_ns, self._wants_connection = None, False
         for lull in self._lulls:
             self.client.begin_lull(lull)
             self.twin.begin_lull(lull)
+
+    def follow_settings(self) -> None:
+        """Give the twin's later SAs the settings with which a gateway has imported the client.
+
+        A plain gateway never applies an edit to an existing connection, but an import does.
+        """
+        known, twins = self.mesh.gateway_side(self.client), self.plain.gateway_side(self.twin)
+        if known is None or twins is None or known.session is self._followed:
+            return
+        session, other = timed(known.session), timed(twins.session)
+        self._followed = session
+        self.settings.append(session.lifetimes)
+        other.lifetimes = replace(without_draws(session.lifetimes), reauth_time=other.lifetimes.reauth_time)
+        other.waits_ns = session.waits_ns
 
     def reconnect_soon(self) -> None:
         """Replace the connections of both as soon as a gateway answers."""

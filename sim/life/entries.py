@@ -7,6 +7,7 @@ from sim.engine.virtual_clock import MILLISECOND_NS
 from sim.faults.kinds import Scene, inflict
 from sim.faults.schedule import Fault, Schedule, ScheduleError
 from sim.life.device import Device
+from sim.life.edits import LOAD, RETRANSMIT, SAVE, edit
 from sim.timers.lifetimes import Lifetimes, parse_lifetimes
 from sim.world.habits import Lull
 
@@ -51,7 +52,9 @@ def carry_out(fault: Fault, scene: Scene, twins: Scene, devices: Mapping[str, De
     device = devices.get(fault.arguments[0]) if fault.arguments else None
     if fault.kind in (GATEWAYS, OWN, "end"):
         return
-    if fault.kind == "noike" and fault.arguments == (STANDBYS,):
+    if fault.kind in (LOAD, SAVE, RETRANSMIT):
+        edit(fault, scene.cluster, twins.cluster)
+    elif fault.kind == "noike" and fault.arguments == (STANDBYS,):
         holders = {name for names in scene.cluster.address_holders().values() for name in names}
         standbys = tuple(name for name in scene.cluster.hosts if name not in holders)
         inflict(scene, Fault(fault.at_ms, fault.kind, standbys, fault.lasts_ms))

@@ -19,6 +19,8 @@ class KeysExpire(Checker):
     """No ESP passes under a key that is older than `life_time`.
 
     No IKE daemon keeps an IKE_SA beyond `rekey_time` and `over_time`, except to await its DELETE's response.
+    charon does not tell gossipsa its `over_time`, so for an imported IKE_SA that may be a rekey's response.
+    The settings are those with which the SA was negotiated.
     """
 
     observes = (EspSent, EspAccepted, EventReported)
@@ -37,7 +39,7 @@ class KeysExpire(Checker):
             return
         assert isinstance(observation, EspSent | EspAccepted)
         spi = observation.spi if isinstance(observation, EspSent) else int.from_bytes(observation.packet[:4])
-        life_s = self.cluster.settings.lifetimes[observation.client].child.life_time
+        life_s = settings.child.life_time if (settings := self._ages.negotiated_with(spi)) else 0
         if life_s and self._ages.age_ns(spi) > life_s * SECOND_NS + _LATE_NS:
             raise self.violated(
                 f"{observation.gateway} uses an ESP key of {observation.client} that is "
@@ -49,11 +51,14 @@ class KeysExpire(Checker):
         for host in self.cluster.hosts.values():
             for known in host.ike_daemon or ():
                 session, key = timed(known.session), (host.name, known.name)
-                if session.is_passive or session.is_deleting or not session.lifetimes.rekey_time:
+                settings = self._ages.negotiated_with(spis := session.state.ike_sa.spis)
+                if session.is_passive or session.is_deleting or settings is None or not settings.rekey_time:
                     continue
                 self._active_ns[key] = before.get(key, self.now_ns)
-                hard_s = session.lifetimes.rekey_time + session.lifetimes.over_time
-                over_ns = self._ages.age_ns(session.state.ike_sa.spis) - hard_s * SECOND_NS
+                if session.is_asking and session.awaits_ike_rekey and not session.has_negotiated(spis):
+                    continue
+                hard_s = settings.rekey_time + settings.over_time
+                over_ns = self._ages.age_ns(spis) - hard_s * SECOND_NS
                 allowed_ns = _REKEY_NS if session.is_asking else _LATE_NS
                 if over_ns > _LATE_NS and self.now_ns - self._active_ns[key] > allowed_ns:
                     raise self.violated(

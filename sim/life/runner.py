@@ -1,6 +1,6 @@
 """Runs a schedule with lifetimes beside a plain gateway, and judges it."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -16,14 +16,13 @@ from sim.faults.schedule import Fault, Schedule, ScheduleError
 from sim.judge.fates import Fate
 from sim.life.alarms import AlarmsAreExplained
 from sim.life.births import Births
-from sim.life.device import Device
+from sim.life.device import Device, without_draws
 from sim.life.entries import GATEWAYS, OWN, carry_out, lifetimes_of
 from sim.life.hard_lifetimes import KeysExpire
 from sim.life.leftovers import CLEANUP_NS, NothingIsLeft
 from sim.life.sessions import SessionsAreKept, SessionsEnd, is_on_record
 from sim.life.shared_draws import SharedDraws
 from sim.scenarios.scenario import Outcome
-from sim.timers.lifetimes import Lifetimes
 from sim.timers.plain import PlainCluster
 from sim.timers.reauthentication import enforce_deadlines
 from sim.world.cluster import Cluster, ClusterSettings
@@ -94,24 +93,18 @@ def _make_mesh(schedule: Schedule, settings: ClusterSettings, **named: Any) -> C
     return make(settings, **named)
 
 
-def _without_draws(settings: Mapping[str, Lifetimes]) -> dict[str, Lifetimes]:
-    return {
-        name: replace(each, rand_time=0, child=replace(each.child, rand_time=0))
-        for name, each in settings.items()
-    }
-
-
 class _Life:
     """A mesh, the plain gateway beside it, the devices of both, and the judge."""
 
     def __init__(self, mesh: Cluster, schedule: Schedule, without: Collection[str]) -> None:
         self.mesh = mesh
-        lifetimes, own = _without_draws(mesh.settings.lifetimes), _without_draws(mesh.settings.own_lifetimes)
+        lifetimes = {name: without_draws(each) for name, each in mesh.settings.lifetimes.items()}
+        own = {name: without_draws(each) for name, each in mesh.settings.own_lifetimes.items()}
         settings = replace(mesh.settings, gateways=1, lifetimes=lifetimes, own_lifetimes=own)
         self.plain = plain = PlainCluster(settings, seed=mesh.streams.seed, clock=mesh.clock)
         plain.trace.remark_to = lambda node, text: mesh.trace.remark("twin", f"{node} {text}")
         plain.hosts["g1"].power_on()
-        self.devices = {name: Device(name, mesh, plain, lifetimes) for name in lifetimes}
+        self.devices = {name: Device(name, mesh, plain) for name in lifetimes}
         ages, twin_ages = Births(mesh), Births(plain)
         self._alarms, self._leftovers = AlarmsAreExplained(mesh, self.devices), NothingIsLeft(mesh)
         rules: tuple[Checker, ...] = (
@@ -156,4 +149,6 @@ class _Life:
             if device.has_connected:
                 device.keep_connected()
         for host in self.mesh.hosts.values():
-            enforce_deadlines(host, lambda name: self.devices[name].deadline_ns)
+            enforce_deadlines(
+                host, lambda name: (self.devices[name].deadline_ns, self.devices[name].overstays_ns)
+            )

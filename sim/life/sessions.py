@@ -135,7 +135,7 @@ class SessionsEnd(_DeviceChecker):
                 continue
             if self.now_ns - device.client.heard_ns < _FRESH_NS:
                 raise self.violated(f"{name} has traffic {late_ns // SECOND_NS} s after its twin's end")
-            is_late = late_ns > rekey_interval_ns(self.cluster.settings.lifetimes[name]) + _ENDING_NS
+            is_late = late_ns > max(map(rekey_interval_ns, device.settings)) + _ENDING_NS
             has_had_time = self.now_ns - self._imported_ns.get(name, 0) > _GIVEN_UP_NS
             if is_late and has_had_time and is_on_record(self.cluster, name):
                 raise self.violated(f"{name} is still there {late_ns // SECOND_NS} s after its twin has gone")

@@ -10,9 +10,11 @@ its own would then often survive by luck. So the twin's timers have no random pa
 Latencies are draws too. If a rekey by charon's own timer crosses the client's request, so does the twin's.
 
 A request that charon could not have made at that age is not repeated, and neither is the end of an IKE_SA.
+The age counts from the negotiation, with the settings of that time. It also counts from an import if the
+operator had changed the settings, because the new owner's charon then applies them.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
 
 from gossipsa.ipsec.security_association import IkeSpis
@@ -21,6 +23,7 @@ from sim.engine.observations import ClientConnected, Milestone, MilestoneReached
 from sim.engine.virtual_clock import SECOND_NS
 from sim.life.births import Births
 from sim.life.device import Device
+from sim.timers.lifetimes import Lifetimes
 from sim.timers.timed_daemon import timed
 from sim.timers.timed_session import TimedSession
 from sim.world.cluster import Cluster
@@ -55,17 +58,23 @@ class SharedDraws(Checker):
             elif observation.node == device.name:
                 self.cluster.clock.after(_SETTLED_NS, partial(self._catch_up, device, not observation.spi))
 
+    def sample(self) -> None:
+        for device in self._devices.values():
+            if device.has_connected:
+                device.follow_settings()
+
     def _repeat(self, device: Device, reached: MilestoneReached) -> None:
         at_client = reached.node == device.name
         if (twin := timed(device.twin.session) if at_client else _gateway_side(device)) is None:
             return
-        settings = self.cluster.settings
-        lifetimes = (settings.own_lifetimes if at_client else settings.lifetimes)[device.name]
-        age_ns = self._ages.age_ns(reached.spi or reached.ike_spis, at_client=at_client)
+        sa = reached.spi or reached.ike_spis
+        own = self.cluster.settings.own_lifetimes[device.name]
+        settings = own if at_client else self._ages.negotiated_with(sa) or device.settings[-1]
+        timers = [(self._ages.age_ns(sa, at_client=at_client), settings)]
+        timers += () if at_client else self._ages.imports(sa)
 
-        def is_due(seconds: int, spread: int = 0) -> bool:
-            earliest_ns, latest_ns = (seconds - spread) * SECOND_NS, seconds * SECOND_NS
-            return bool(seconds) and earliest_ns - _ROUNDING_NS <= age_ns <= latest_ns + _ROUNDING_NS
+        def is_due(window: Callable[[Lifetimes], tuple[int, int]]) -> bool:
+            return any(_is_within(age_ns, *window(each)) for age_ns, each in timers)
 
         is_crossed = not at_client and self._is_crossed(device, reached)
         children = twin.state.children[-1:]
@@ -75,22 +84,23 @@ class SharedDraws(Checker):
         match reached.milestone:
             case Milestone.DPD:
                 twin.check_peer()
-            case Milestone.IKE_REKEY if is_due(lifetimes.rekey_time, lifetimes.rand_time):
+            case Milestone.IKE_REKEY if is_due(lambda it: (it.rekey_time, it.rand_time)):
                 if self._is_old(twin.state.ike_sa.spis) and not twin.is_rekeying_ike_sa:
                     twin.rekey_ike()
                     twin.end_after_over_time()
             case Milestone.CHILD_REKEY if child and is_due(
-                lifetimes.child.rekey_time, lifetimes.child.rand_time
+                lambda it: (it.child.rekey_time, it.child.rand_time)
             ):
                 twin.rekey_child(child.outbound_spi)
-            case Milestone.CHILD_EXPIRY if child and is_due(lifetimes.child.life_time):
+            case Milestone.CHILD_EXPIRY if child and is_due(lambda it: (it.child.life_time, 0)):
                 twin.expire_child(child.outbound_spi)
             case Milestone.INACTIVITY if child:
                 twin.delete_child(child.outbound_spi)
 
     def _is_crossed(self, device: Device, reached: MilestoneReached) -> bool:
         """True for charon's own rekey at its usual age, if it meets a request of Android."""
-        lifetimes, sa = self.cluster.settings.lifetimes[device.name], reached.spi or reached.ike_spis
+        sa = reached.spi or reached.ike_spis
+        lifetimes = self._ages.negotiated_with(sa) or device.settings[-1]
         times = lifetimes.child if reached.spi else lifetimes
         is_rekey = reached.milestone in (Milestone.IKE_REKEY, Milestone.CHILD_REKEY)
         session, known = timed(device.client.session), self.cluster.gateway_side(device.client)
@@ -113,6 +123,11 @@ class SharedDraws(Checker):
 
     def _is_old(self, sa: IkeSpis | int) -> bool:
         return self._twin_ages.age_ns(sa) > _ROUNDING_NS
+
+
+def _is_within(age_ns: int, seconds: int, spread: int) -> bool:
+    earliest_ns, latest_ns = (seconds - spread) * SECOND_NS, seconds * SECOND_NS
+    return bool(seconds) and earliest_ns - _ROUNDING_NS <= age_ns <= latest_ns + _ROUNDING_NS
 
 
 def _gateway_side(device: Device) -> TimedSession | None:

@@ -1,9 +1,7 @@
 """The time settings of a connection and its child, with swanctl's names and defaults. All are in seconds."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass, fields
-
-from gossipsa.core.model.lifetimes import Lifetime
 
 _CHILD = "child."
 
@@ -28,16 +26,6 @@ class Lifetimes:
     rand_time: int = 1_440
     dpd_delay: int = 0
     child: ChildLifetimes = ChildLifetimes()
-
-
-def as_listed(connections: Mapping[str, Lifetimes]) -> dict[tuple[str, str], Lifetime]:
-    """Return the settings as gossipsa reads them from charon's files. Each connection has the child `net`."""
-    listed = {}
-    for name, each in connections.items():
-        child, hard_s = each.child, each.rekey_time and each.rekey_time + each.over_time
-        listed[name, ""] = Lifetime(each.rekey_time, each.rand_time, hard_s)
-        listed[name, "net"] = Lifetime(child.rekey_time, child.rand_time, child.life_time, child.inactivity)
-    return listed
 
 
 def parse_lifetimes(words: Iterable[str]) -> Lifetimes:

@@ -9,18 +9,18 @@ from sim.world.host import Host
 _ROUNDING_NS = 2 * SECOND_NS
 
 
-def enforce_deadlines(host: Host, deadline_ns: Callable[[str], int | None]) -> None:
+def enforce_deadlines(host: Host, deadlines_ns: Callable[[str], tuple[int | None, int | None]]) -> None:
     """Delete the imported IKE_SAs that are `over_time` past the deadline with which their client connected.
 
     Args:
-        deadline_ns: by client. It stands for the attachment of the client's record.
+        deadlines_ns: by client, without and with `over_time`. They stand for the attachments of its record.
     """
     if host.process is None or not host.process.is_running:
         return
     for known in tuple(host.ike_daemon or ()):
-        session, due_ns = timed(known.session), deadline_ns(known.name)
+        session, (due_ns, end_ns) = timed(known.session), deadlines_ns(known.name)
         if due_ns is None or session.reauth_ns is None or session.reauth_ns <= due_ns + _ROUNDING_NS:
             continue
-        is_over = host.clock.now_ns >= due_ns + session.lifetimes.over_time * SECOND_NS + _ROUNDING_NS
+        is_over = end_ns is not None and host.clock.now_ns >= end_ns + _ROUNDING_NS
         if is_over and not session.is_deleting:
             session.expire()

@@ -40,10 +40,29 @@ class TimedIkeDaemon(SimulatedIkeDaemon):
         **named: Any,
     ) -> None:
         super().__init__(kernel=kernel, **named)
-        self._lifetimes = lifetimes
+        self._lifetimes, self._tell = lifetimes, tell
         self._scheduler = Scheduler(
-            kernel=kernel, random=draws, find=self._with_current, submit=self._run_job, tell=tell
+            kernel=kernel,
+            random=draws,
+            find=self._with_current,
+            submit=self._run_job,
+            tell=self._reached,
+            waits_ns=lambda: self._waits_ns,
         )
+
+    def reload_settings(self, waits_ns: tuple[int, ...]) -> None:
+        """Use other retransmission timeouts. An existing IKE_SA keeps its own."""
+        self._waits_ns = waits_ns
+
+    def _reached(self, session: TimedSession, milestone: Milestone, spi: int) -> None:
+        """The event with a new SA's deadlines may follow the report of the SA."""
+        self._tell(session, milestone, spi)
+        if milestone in (Milestone.IKE_NEGOTIATED, Milestone.SA_NEGOTIATED):
+            self._clock.after(0, lambda: self._report_if_there(session))
+
+    def _report_if_there(self, session: TimedSession) -> None:
+        if any(known.session is session and known.told is not None for known in self):
+            self.session_changed(session)
 
     def connect(self, name: str, **named: Any) -> ClientState:
         state = super().connect(name, **named)

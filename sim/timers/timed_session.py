@@ -12,6 +12,8 @@ from random import Random
 from typing import Any
 
 from gossipsa.backends.kernel.backend import SaId
+from gossipsa.core.model.dates import spi_of
+from gossipsa.core.model.lifetimes import ListedLifetime
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.message import Message
 from gossipsa.ikev2.nat_detection import is_encapsulated
@@ -36,6 +38,8 @@ class Scheduler:
     """Runs a job, once the daemon is not stalled."""
     tell: Callable[[TimedSession, Milestone, int], None]
     """Reports a milestone, with the SPI of the ESP SA that it concerns, or 0."""
+    waits_ns: Callable[[], tuple[int, ...]] = tuple
+    """Returns the retransmission timeouts for a new IKE_SA, if the operator can change them."""
 
 
 class TimedSession(IkeSession):
@@ -46,6 +50,9 @@ class TimedSession(IkeSession):
         self.lifetimes = lifetimes
         self.reauth_ns: int | None = None
         """The deadline for reauthentication. A rekey of the IKE_SA keeps it."""
+        self.listed: dict[int, ListedLifetime] = {}
+        """The timers of its SAs, as VICI lists them, but on the simulator's clock."""
+        self.has_unreported_timers = False
         self._scheduler = scheduler
         self._heard_ns = 0
         self._imported = {child.inbound_spi for child in state.children} if self.is_passive else set()
@@ -54,6 +61,21 @@ class TimedSession(IkeSession):
     def has_negotiated(self, sa: IkeSpis | int) -> bool:
         """Return whether this daemon, and not gossipsa, times an IKE_SA or an inbound ESP SA."""
         return sa != self._imported_ike_sa and sa not in self._imported
+
+    @property
+    def waits_ns(self) -> tuple[int, ...]:
+        return self._waits_ns
+
+    @waits_ns.setter
+    def waits_ns(self, waits_ns: tuple[int, ...]) -> None:
+        """A request in flight keeps its last transmission."""
+        sendings = self._in_flight.sendings if self._in_flight else 0
+        self._waits_ns = waits_ns + waits_ns[-1:] * (sendings - len(waits_ns))
+
+    @property
+    def awaits_ike_rekey(self) -> bool:
+        """True if a rekey of the IKE_SA is in flight, or queued behind another request."""
+        return self.is_rekeying_ike_sa or any(each.rekeys_ike_sa for each in self._waiting)
 
     def has_just_asked(self, within_ns: int) -> bool:
         """Return whether a request is in flight that was first sent within that time."""
@@ -76,9 +98,11 @@ class TimedSession(IkeSession):
             ):
                 advance = self._scheduler.random.randint(0, min(settings.rand_time, settings.rekey_time))
                 has_soft = settings.rekey_time and (settings.rand_time or sa_id == inbound)
+                soft_s = max(1, settings.rekey_time - advance) if has_soft else 0
+                self._list(child.outbound_spi, soft_s, settings.life_time)
                 kernel.limit_time(
                     sa_id,
-                    soft_s=max(1, settings.rekey_time - advance) if has_soft else 0,
+                    soft_s=soft_s,
                     hard_s=settings.life_time,
                     expired=partial(self._sa_expired, child.outbound_spi),
                 )
@@ -90,6 +114,13 @@ class TimedSession(IkeSession):
     def end_after_over_time(self) -> None:
         """Schedule the IKE_SA's hard lifetime, as if its rekey had fallen due now."""
         self._schedule(self.lifetimes.over_time * SECOND_NS, TimedSession.expire)
+
+    def _list(self, spi: int, rekey_s: int, hard_s: int = 0) -> None:
+        alive = {spi_of(self.state.ike_sa), *(child.outbound_spi for child in self.state.children)}
+        self.listed = {each: it for each, it in self.listed.items() if each in alive}
+        if spi not in self.listed:
+            self.listed[spi] = ListedLifetime(spi, self._clock.now_ns, rekey_s, hard_s)
+            self.has_unreported_timers = True
 
     # Jobs.
 
@@ -162,6 +193,7 @@ class TimedSession(IkeSession):
         if settings.rekey_time:
             due_ns.append(self._draw_ns(settings.rekey_time))
             self._schedule(due_ns[0], TimedSession.rekey_ike)
+        self._list(spi_of(self.state.ike_sa), sum(due_ns) // SECOND_NS)
         if settings.reauth_time:
             self.reauth_ns = self.reauth_ns or now_ns + self._draw_ns(settings.reauth_time)
             due_ns.append(max(0, self.reauth_ns - now_ns))
@@ -229,6 +261,7 @@ class TimedSession(IkeSession):
 
     def _replace_ike_sa(self, **named: Any) -> None:
         super()._replace_ike_sa(**named)
+        self._waits_ns = self._scheduler.waits_ns() or self._waits_ns
         self._scheduler.tell(self, Milestone.IKE_NEGOTIATED, 0)
         self._establish()
         # The new IKE_SA starts the tasks that it has inherited.

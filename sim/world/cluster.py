@@ -191,7 +191,7 @@ class Cluster:
         for host in self.hosts.values():
             host.import_delay_max_ns, host.arms = settings.import_delay_max_ns, settings.arms
             host.forwards_early, host.ike_waits_ns = settings.forwards_early, settings.ike_waits_ns
-            host.lifetimes = settings.lifetimes
+            host.lifetimes, host.saved_lifetimes = dict(settings.lifetimes), {}
             host.named_peers = frozenset(name for name, quirk in settings.quirks if quirk is Quirk.NAMED)
         self._by_mesh = {host.mesh: host for host in self.hosts.values()}
         self._by_ike = {host.ike_address: host for host in self.hosts.values()}
@@ -225,7 +225,7 @@ class Cluster:
             for lifetimes in (settings.lifetimes.get(name, Lifetimes()),)
             for child, each in (("", lifetimes), ("net", lifetimes.child))
         }
-        """The configured `rekey_time` values. Without `lifetimes`, only gossipsa acts on them."""
+        """The `rekey_time` values for runs without `lifetimes`, where only gossipsa acts on them."""
         self.configured_children: dict[str, ChildSa] = {}
         self.started_at: dict[str, str] = {}
         """The gateway that each client connected to."""

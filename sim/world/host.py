@@ -5,7 +5,7 @@ Either daemon can die alone, and the kernel then keeps its SAs. A power cut lose
 
 import hashlib
 from collections import OrderedDict, deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import partial
 from random import Random
 from typing import Protocol
@@ -15,6 +15,7 @@ from gossipsa.backends.memory.sad import InboundDrop, OpenedPacket, Operation
 from gossipsa.backends.reconciler.packet_limits import creator_limit, needs_limit
 from gossipsa.core.addresses.probes import is_address_probe
 from gossipsa.core.model import inputs
+from gossipsa.core.model.dates import spi_of
 from gossipsa.core.model.effects import AddressEffect, FreezeIke, Report
 from gossipsa.core.model.ends import SessionEnd
 from gossipsa.core.model.inputs import (
@@ -26,6 +27,7 @@ from gossipsa.core.model.inputs import (
     PinholeKeepaliveReceived,
     RekeyTimesListed,
 )
+from gossipsa.core.model.lifetimes import ListedLifetime
 from gossipsa.core.model.pinhole_datagrams import decode_answer, decode_keepalive
 from gossipsa.core.model.ticket_datagrams import peek_datagram
 from gossipsa.errors import PeerError
@@ -55,7 +57,7 @@ from sim.engine.trace import Trace
 from sim.engine.virtual_clock import MICROSECOND_NS, SECOND_NS, VirtualClock
 from sim.install.step_faults import StepFaults
 from sim.install.witness import Witness
-from sim.timers.lifetimes import Lifetimes, as_listed
+from sim.timers.lifetimes import Lifetimes
 from sim.timers.timed_daemon import TimedIkeDaemon
 from sim.timers.timed_kernel import TimedKernel
 from sim.timers.timed_session import TimedSession
@@ -64,6 +66,7 @@ from sim.world.client import SERIAL_BYTES
 from sim.world.host_clock import HostClock
 from sim.world.ike_daemon import DaemonSession, SimulatedIkeDaemon
 from sim.world.ike_filter import SimulatedIkeFilter
+from sim.world.ike_session import CHARON_WAITS_NS
 from sim.world.kernel import SimulatedKernel
 from sim.world.mesh_authority import Enrolment
 from sim.world.nat import KEEPALIVE
@@ -188,7 +191,9 @@ class Host:
         self.arms: bool
         self.forwards_early: bool
         self.ike_waits_ns: tuple[int, ...]
-        self.lifetimes: Mapping[str, Lifetimes]
+        self.lifetimes: dict[str, Lifetimes]
+        self.saved_lifetimes: dict[str, Lifetimes]
+        """The operator's edits, which the IKE daemon loads when it starts."""
         self.hear_ike: Callable[[IkeDatagram], None] = lambda _: None
         """Shows an IKE message to the driver of the current process."""
         self.witness = Witness()
@@ -299,7 +304,7 @@ class Host:
         if self.checks is not None:
             self.checks.start()
         process.feed(EndsRestored(ends=self.ends))
-        process.feed(RekeyTimesListed(seconds=self._world.rekey_times, lifetimes=as_listed(self.lifetimes)))
+        self.report_timers()
         if self.is_drained:
             process.feed(inputs.DrainRequested(draining=True))
         if self.ike_daemon is not None and self.ike_daemon.is_stalled:
@@ -307,6 +312,17 @@ class Host:
         elif self.ike_daemon is not None:
             self._attach(process, resumed=any(True for _ in self.ike_daemon))
         self._read_counters_every(process)
+
+    def report_timers(self) -> None:
+        """Tell gossipsa the IKE daemon's settings. It reads `inactivity` from the files."""
+        seconds = {name: each for (name, child), each in self._world.rekey_times.items() if not child}
+        seconds |= {name: each.rekey_time for name, each in self.lifetimes.items()}
+        files = self.lifetimes | self.saved_lifetimes
+        limited = frozenset((name, "net") for name, each in files.items() if each.child.inactivity)
+        # Without lifetimes, short timeouts stand for the default ones.
+        give_up_ns = sum(self.ike_waits_ns if self.lifetimes else CHARON_WAITS_NS)
+        if self.process is not None:
+            self.process.feed(RekeyTimesListed(seconds, limited, give_up_ns // 1_000_000))
 
     def _attach(self, process: Process, *, resumed: bool) -> None:
         """Connect gossipsa to an IKE daemon that is already running."""
@@ -369,6 +385,9 @@ class Host:
             return
         self._ike_daemons += 1
         make: Callable[..., SimulatedIkeDaemon] = SimulatedIkeDaemon
+        if self.saved_lifetimes:
+            self.lifetimes |= self.saved_lifetimes
+            self.report_timers()
         if self.lifetimes:
             make = partial(
                 TimedIkeDaemon,
@@ -643,7 +662,9 @@ class Host:
     def client_changed(self, daemon_session: DaemonSession) -> None:
         state = daemon_session.state_told
         known_before = daemon_session.told is not None
-        if self.process is None or daemon_session.told == state:
+        session = daemon_session.session
+        has_news = isinstance(session, TimedSession) and session.has_unreported_timers
+        if self.process is None or (daemon_session.told == state and not has_news):
             return
         if not known_before:
             daemon_session.follower = self.process.boot
@@ -652,9 +673,23 @@ class Host:
         daemon_session.told = state
         old = daemon_session.old_keys
         new = None if old is None else frozenset(child.outbound_spi for child in state.children) - old
-        self._feed_soon(inputs.ClientChanged(client=daemon_session.client, state=state, new_keys=new))
+        self._feed_soon(
+            inputs.ClientChanged(
+                daemon_session.client, state, new_keys=new, lifetimes=self._listed(daemon_session)
+            )
+        )
         if not known_before:
             self.note(f"client-connected {daemon_session.name}")
+
+    def _listed(self, known: DaemonSession) -> tuple[ListedLifetime, ...]:
+        now_ns, state = self.host_clock.now_ns, known.state
+        if isinstance(known.session, TimedSession):
+            known.session.has_unreported_timers = False
+            ahead_ns, listed = now_ns - self.clock.now_ns, known.session.listed.values()
+            return tuple(ListedLifetime(it.spi, it.at_ns + ahead_ns, it.rekey_s, it.hard_s) for it in listed)
+        names = {spi_of(state.ike_sa): "", **{child.outbound_spi: "net" for child in state.children}}
+        times = self._world.rekey_times
+        return tuple(ListedLifetime(spi, now_ns, times.get((known.name, it), 0)) for spi, it in names.items())
 
     def client_deleted(self, daemon_session: DaemonSession) -> None:
         self.note(f"client-deleted {daemon_session.name}")

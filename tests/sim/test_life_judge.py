@@ -41,6 +41,10 @@ async def find_none(*_):
     return set()
 
 
+async def terminate(adapter, client):
+    adapter.terminate(client)
+
+
 class NeverGivesUp(Driver):
     def __init__(self, host, *, boot):
         super().__init__(host, boot=boot)
@@ -70,7 +74,7 @@ class KeepsSas(Driver):
 
 
 BUGS = {
-    "deleted session": (MOVED, ignoring(effects.RekeyIkeSa), "SessionsAreKept.*lost its session"),
+    "deleted session": (MOVED, with_ike(rekey_ike_sa=terminate), "SessionsAreKept.*lost its session"),
     "no traffic": (
         f"{PAIR}; 0 lifetimes all; 0 firewall g1 g2 +70000",
         Driver,
@@ -91,7 +95,7 @@ BUGS = {
         ignoring(ExpireChild),
         "KeysExpire.*ESP key",
     ),
-    "old IKE_SA": (MOVED, ignoring(effects.RekeyIkeSa, TerminateClient), "KeysExpire.*IKE_SA"),
+    "old IKE_SA": (MOVED, ignoring(effects.RekeyIkeSa), "KeysExpire.*IKE_SA"),
     "route left": (MOVED, with_kernel(delete_routes=pretend), "NothingIsLeft.*a route"),
     "block left": (MOVED, with_kernel(unblock_outbound=pretend), "NothingIsLeft.*a block"),
     "SA left": (f"{PAIR}; 0 lifetimes all", KeepsSas, "NothingIsLeft.*the SA"),

@@ -25,7 +25,7 @@ from gossipsa.backends.strongswan.exporting.follower import (
     CharonSession,
     CounterName,
 )
-from gossipsa.backends.strongswan.exporting.lifetimes import listed_lifetimes
+from gossipsa.backends.strongswan.exporting.lifetimes import timer_settings
 from gossipsa.backends.strongswan.exporting.networks import networks_behind
 from gossipsa.backends.strongswan.files.configured_children import ConfiguredChildren
 from gossipsa.backends.strongswan.ha.ha_attributes import Attribute, MessageType
@@ -55,7 +55,6 @@ from gossipsa.backends.strongswan.vici.sa_listing import (
     PASSIVE,
     Connections,
     ListedIkeSa,
-    rekey_times,
 )
 from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE
@@ -233,15 +232,15 @@ class Charon:
         """Return charon's connections at the last listing; none while charon is down."""
         return self._follower.session.connections or {} if self._follower.is_up else {}
 
-    def rekey_times(self) -> dict[tuple[str, str], int]:
-        """Return the `rekey_time` of each loaded connection and child."""
-        return rekey_times(self.connections())
-
     async def lifetimes(self) -> RekeyTimesListed:
-        """Return the timers of the loaded connections, completed from charon's files."""
+        """Return the settings for the timers of the loaded connections."""
         await self._configured.read()
-        listed = listed_lifetimes(self.connections(), self._configured.lifetimes)
-        return replace(listed, encapsulating=self._configured.encapsulating)
+        return timer_settings(self.connections(), self._configured)
+
+    async def over_times(self) -> Mapping[str, str]:
+        """Return `ConfiguredChildren.over_times`, as the files are now."""
+        await self._configured.read()
+        return self._configured.over_times
 
     async def deleting_children(self, clients: Sequence[ClientId]) -> set[ClientId]:
         """Return the clients of which charon is deleting a CHILD_SA. Raises IkeDaemonError."""

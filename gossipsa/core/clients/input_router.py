@@ -116,9 +116,8 @@ class InputRouter:
                     parts.imports.imported(client)
                     parts.lifetimes.activated(client, now_ns)
             case RekeyTimesListed():
-                parts.rekeys.keys.rekey_times = event.seconds
-                if parts.lifetimes.listed(event, now_ns=now_ns):
-                    parts.arming.review_all()
+                parts.ike_daemon.configured = event
+                parts.lifetimes.settings_changed(now_ns)
                 parts.takeovers.late_rekeys.encapsulating = event.encapsulating
             case TerminationsFound():
                 parts.ike_daemon.found_terminations(event.ike_sas)
@@ -258,6 +257,7 @@ class InputRouter:
         if (ours := parts.contexts.ours(client)) is not None:
             parts.unserved_clients.changed(ours, before, now_ns)
             parts.ages.changed(ours, before, None if is_late else now_ns)
+            parts.ages.listed(ours, event.lifetimes)
             parts.lifetimes.changed(ours, before, now_ns)
             if is_new:
                 parts.message_id_sync.found(ours, now_ns=now_ns)

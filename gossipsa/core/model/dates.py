@@ -1,4 +1,4 @@
-"""When a client's SAs were negotiated, in a form that needs no synchronised clocks.
+"""When a client's SAs were negotiated and how long they last, in a form that needs no synchronised clocks.
 
 A date is a reading of one instance's monotonic clock. A gateway that sends a record also says what that clock
 shows now, so the receiver can convert the date to its own clock. A delay of that message makes the SAs seem
@@ -9,7 +9,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from gossipsa.identifiers import U64, BootId, SentBoot
+from gossipsa.identifiers import U32, U64, BootId, SentBoot
 from gossipsa.ipsec.security_association import CHILDREN_MAX, IkeSa
 from gossipsa.wire.codec import Value
 
@@ -26,12 +26,25 @@ def spi_of(ike_sa: IkeSa) -> int:
     return int.from_bytes(ike_sa.spis.responder)
 
 
+class Lifetime(Value, frozen=True):
+    """The deadlines that the IKE daemon gave an SA when it negotiated it, counted from then. 0 is never."""
+
+    rekey_s: U32
+    """Includes the IKE daemon's random part."""
+    hard_s: U32 = 0
+    """Always 0 for an IKE_SA, because charon does not list `over_time`."""
+    has_other_limits: bool = False
+    """True if a CHILD_SA may also be limited by volume or inactivity, which an import does not continue."""
+
+
 class SaDate(Value, frozen=True):
     spi: U64
     at_ms: Reading | None
     """None if the age is unknown."""
     is_imported: bool = False
     """True if the owner's IKE daemon has not negotiated the SA itself, and so does not know its age."""
+    lifetime: Lifetime | None = None
+    """None if it is unknown, as in a record that has passed through 0.8.0."""
 
 
 class SaDates(Value, frozen=True):
@@ -39,6 +52,8 @@ class SaDates(Value, frozen=True):
 
     clock: SentBoot
     sas: Annotated[tuple[SaDate, ...], Meta(max_length=CHILDREN_MAX + 1)]
+    give_up_ms: U32 | None = None
+    """As in `RekeyTimesListed`, when the owner's IKE daemon got the IKE_SA, which keeps those settings."""
 
 
 class ClockReading(Value, frozen=True):
@@ -81,6 +96,7 @@ class Clocks:
                 each.spi,
                 None if ahead_ms is None or each.at_ms is None else _bounded(each.at_ms - ahead_ms),
                 each.is_imported,
+                each.lifetime,
             )
             for each in dates.sas
         }

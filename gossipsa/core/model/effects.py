@@ -501,7 +501,7 @@ class RekeyIkeSa(Effect, frozen=True):
 
 
 class ExpireChild(Effect, frozen=True):
-    """Do to a CHILD_SA what the end of its hard lifetime does. Only follows `RekeyTimesListed.lifetimes`."""
+    """Do to a CHILD_SA what the end of its hard lifetime does. Only follows `ClientChanged.lifetimes`."""
 
     client: ClientId
     state: ClientState

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from enum import Enum, auto
 from typing import NamedTuple
 
+from gossipsa.core.model.inputs import RekeyTimesListed
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.ipsec.security_association import IkeSpis
 
@@ -30,6 +31,7 @@ class IkeDaemon:
     def __init__(self) -> None:
         self.state = IkeDaemonState.UNSEEN
         self.is_importing = False
+        self.configured = RekeyTimesListed(seconds={})
         self._terminated: set[IkeSpis] = set()
         self._terminated_left_s = 0
         self._backlog_until_ns = 0

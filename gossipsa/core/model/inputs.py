@@ -9,7 +9,7 @@ from gossipsa.core.model.address_messages import GroupObstacle
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.ends import SessionEnd
 from gossipsa.core.model.flows import Flow
-from gossipsa.core.model.lifetimes import Lifetime
+from gossipsa.core.model.lifetimes import ListedLifetime
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive
 from gossipsa.core.model.questions import Question
 from gossipsa.core.model.record import ClientRecord
@@ -59,6 +59,8 @@ class ClientChanged(Input, frozen=True):
     new_keys: frozenset[int] | None = None
     """For an adopted client: the outbound SPIs of the keys that no other instance or client ID can have
     known. Only those get lanes if its record lacks them. None if the driver cannot tell."""
+    lifetimes: tuple[ListedLifetime, ...] = ()
+    """The deadlines of the SAs, as far as the IKE daemon has reported them yet."""
 
 
 class Deletion(Enum):
@@ -158,12 +160,14 @@ class DeleteWasBegun(Input, frozen=True):
 
 
 class RekeyTimesListed(Input, frozen=True):
-    """The IKE daemon's `rekey_time` settings. Without one, a CHILD_SA is rekeyed after every move."""
+    """The IKE daemon's present settings for its timers. No deadline of an SA is derived from them."""
 
-    seconds: Mapping[tuple[str, str], int]
-    """By the names of connection and child, or "" for the IKE_SA. 0 means never."""
-    lifetimes: Mapping[tuple[str, str], Lifetime] = {}
-    """All timers, as far as they are known, by the same names. For the others, the defaults are assumed."""
+    seconds: Mapping[str, int]
+    """The `rekey_time` of each loaded connection. 0 means never."""
+    limited: frozenset[tuple[str, str]] = frozenset()
+    """The children that may be limited by volume or inactivity, with the names of their connections."""
+    give_up_ms: int = 165_000
+    """How long the IKE daemon repeats a request before it deletes the IKE_SA, without any jitter."""
     encapsulating: frozenset[str] = frozenset()
     """The connections that force UDP encapsulation. They are read together with the timers."""
 

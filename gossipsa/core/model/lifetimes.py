@@ -1,16 +1,15 @@
-"""The lifetimes with which a moved client's SAs age as if it had never moved."""
+"""What the IKE daemon reports of an SA's deadlines."""
 
-from typing import NamedTuple
+import msgspec
 
 
-class Lifetime(NamedTuple):
-    """The IKE daemon's timers for the IKE_SAs of a connection, or the CHILD_SAs of a child. 0 means never."""
+class ListedLifetime(msgspec.Struct, frozen=True, gc=False):
+    """The timers that the IKE daemon runs for one SA. After an import, they are not the negotiated ones."""
 
+    spi: int
+    """The outbound SPI of a CHILD_SA, or `spi_of` an IKE_SA."""
+    at_ns: int
+    """When the timers began, on the core's clock."""
     rekey_s: int
-    rand_s: int = 0
-    """The rekey comes up to this much earlier."""
     hard_s: int = 0
-    """`life_time`, or `rekey_time` plus `over_time`. Also 0 if it is not known."""
-    inactivity_s: int = 0
-    closes_ike_sa: bool = False
-    """True if the inactivity of a client's only CHILD_SA ends its session."""
+    """As in `Lifetime`."""

@@ -86,7 +86,9 @@ class AwaitedKeys(FailoverComponent):
             return
         installed.rekey_wait_ns = 2 * installed.rekey_wait_ns
         is_last = installed.rekey_wait_ns > _LONGEST_NS
-        why = "it has no sequence numbers left, and was not rekeyed. charon's log shows why the rekey failed"
+        has_expired = installed.unusable <= installed.expired
+        lack = "its key has reached its lifetime" if has_expired else "it has no sequence numbers left"
+        why = f"{lack}, and was not rekeyed. charon's log shows why the rekey failed"
         if not has_unusable:
             why = "its CHILD_SAs could not be moved, and it has created no new one"
         if is_last and self._last_resort.reconnect(context, why, applies=_is_blocked, now_ns=now_ns):

@@ -1,11 +1,11 @@
-"""Keeps the core informed of the IKE daemon's timers, which it runs for imported SAs."""
+"""Keeps the core informed of the IKE daemon's settings for its timers."""
 
 import trio
 
 from gossipsa.backends.ike_daemon import IkeDaemon
 from gossipsa.core.model.inputs import Input
 
-_INTERVAL_S = 10.0
+_INTERVAL_S = 5.0
 """No event shows that an operator has changed a timer that the IKE daemon does not list."""
 
 

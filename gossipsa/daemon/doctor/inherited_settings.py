@@ -3,9 +3,9 @@
 Only the presence of `[metrics]` and `[[notify]]` is compared, because a command line can hold a secret.
 """
 
-import re
 from collections.abc import Iterator, Mapping
 
+from gossipsa.backends.strongswan.files.charon_timers import DEFAULT_TIMERS, timers_in
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
 from gossipsa.findings import Check, Finding, GatewayDigest, named, warning
@@ -14,21 +14,6 @@ _TABLES = {
     "metrics": ("[metrics]", "Prometheus cannot scrape it"),
     "notify": ("[[notify]]", "no program runs when an address moves to it"),
 }
-_TIMERS = {
-    "charon.retransmit_tries": 5.0,
-    "charon.retransmit_timeout": 4.0,
-    "charon.retransmit_base": 1.8,
-    "charon.retransmit_jitter": 0.0,
-    "charon.retransmit_limit": 0.0,
-    "charon.retry_initiate_interval": 0.0,
-    "charon.half_open_timeout": 30.0,
-    "charon.keep_alive": 20.0,
-    "charon.keep_alive_dpd_margin": 0.0,
-    "charon.delete_rekeyed_delay": 5.0,
-}
-"""The timers of strongswan.conf, with their defaults."""
-_NUMBER = re.compile(r"([0-9]{1,9}(?:\.[0-9]+)?) *([smhd]?)")
-_UNITS_S = {"m": 60, "h": 3_600, "d": 86_400}
 _INTENDED = 'If this is intended, add "{}" to `[drift] ignore`'
 
 
@@ -44,11 +29,7 @@ def charon_timers(charon: CharonFacts | None) -> dict[str, float]:
     """The value of `GatewayDigest.charon_timers`."""
     if charon is None or not charon.has_known_settings:
         return {}
-    timers = dict(_TIMERS)
-    for name in _TIMERS:
-        if found := _NUMBER.fullmatch(charon.configuration.settings.get(name, "")):
-            timers[name] = float(found[1]) * _UNITS_S.get(found[2], 1)
-    return timers
+    return timers_in(charon.configuration.settings)
 
 
 def compare_inherited_settings(gateways: Mapping[str, GatewayDigest]) -> Iterator[Finding]:
@@ -64,7 +45,7 @@ def compare_inherited_settings(gateways: Mapping[str, GatewayDigest]) -> Iterato
                     f"copy {table} from gossipsa.toml there, adapt it, and reload. {_INTENDED.format(key)}",
                     gateway=name,
                 )
-    for timer, default in _TIMERS.items():
+    for timer, default in DEFAULT_TIMERS.items():
         values = {
             name: each.charon_timers[timer]
             for name, each in gateways.items()

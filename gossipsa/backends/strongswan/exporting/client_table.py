@@ -22,6 +22,7 @@ from enum import Enum, unique
 import msgspec
 
 from gossipsa.backends.strongswan.exporting.comparison import UNKNOWN_KEYS, moved
+from gossipsa.backends.strongswan.exporting.lifetimes import EarlyLifetimes, Lifetimes, merged, spis_in
 from gossipsa.backends.strongswan.ha.ha_attributes import CONDITION_PPK, Attribute, MessageType
 from gossipsa.backends.strongswan.ha.ha_codec import HaMessage
 from gossipsa.backends.strongswan.ha.sa_translation import (
@@ -109,6 +110,7 @@ class _Client:
     revision: int = 0
     """The table's revision at the client's last change."""
     reauth_at_s: float | None = None
+    lifetimes: Lifetimes = ()
     new_keys: frozenset[int] | None = None
     """After `take_up`: the outbound SPIs from later CHILD_ADDs. charon sends each of those only once."""
 
@@ -140,6 +142,7 @@ class ClientTable:
     def __init__(self, *, limits: TableLimits | None = None) -> None:
         self._limits = limits or TableLimits()
         self._clients: dict[ClientId, _Client] = {}
+        self._early = EarlyLifetimes()
         self._by_spis: dict[IkeSpis, _Client] = {}
         self._half_open: dict[IkeSpis, _HalfOpen] = {}
         self._waiting: dict[ClientId, int] = {}
@@ -171,7 +174,10 @@ class ClientTable:
     def report(self, client: ClientId) -> ClientChanged:
         """Return an event with the current state of a known client."""
         found = self._clients[client]
-        return ClientChanged(client, found.state(), new_keys=found.new_keys)
+        state = found.state()
+        if early := self._early.take(found.current):
+            found.lifetimes = merged(found.lifetimes, early, state)
+        return ClientChanged(client, state, new_keys=found.new_keys, lifetimes=found.lifetimes)
 
     def ike_sa_of(self, client: ClientId) -> IkeSpis | None:
         """Return the SPIs of a client's current IKE_SA, or None if the client is unknown."""
@@ -231,6 +237,17 @@ class ClientTable:
         """Note when charon wants the client of this IKE_SA to reauthenticate."""
         if (found := self._by_spis.get(spis)) is not None:
             found.reauth_at_s = at_s
+
+    def note_lifetimes(self, spis: IkeSpis, listed: Lifetimes) -> tuple[ClientEvent, ...]:
+        """Note the deadlines of an IKE_SA and its CHILD_SAs, and report those of known SAs that are new."""
+        if (found := self._by_spis.get(spis)) is None:
+            self._early.keep(spis, listed)
+        elif new := {each.spi for each in listed} - {each.spi for each in found.lifetimes}:
+            state = found.state()
+            found.lifetimes = merged(found.lifetimes, listed, state)
+            if new & spis_in(state):
+                return (self.report(found.id),)
+        return ()
 
     def amend(self, client: ClientId, state: ClientState) -> tuple[ClientEvent, ...]:
         """Replace a client's state with a corrected one that has the same IKE_SAs."""

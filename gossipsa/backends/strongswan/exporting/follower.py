@@ -6,6 +6,7 @@ because the kernel closes its VICI connection.
 
 import logging
 import math
+import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -21,6 +22,7 @@ from gossipsa.backends.strongswan.exporting.client_table import ClientTable, Neg
 from gossipsa.backends.strongswan.exporting.comparison import as_listed
 from gossipsa.backends.strongswan.exporting.event_outbox import EventOutbox
 from gossipsa.backends.strongswan.exporting.ikev1 import Ikev1Peers
+from gossipsa.backends.strongswan.exporting.lifetimes import lifetimes_in
 from gossipsa.backends.strongswan.exporting.open_requests import OpenRequests
 from gossipsa.backends.strongswan.exporting.resync import Resync
 from gossipsa.backends.strongswan.exporting.sweep import Sweep
@@ -69,6 +71,7 @@ from gossipsa.backends.strongswan.vici.sa_listing import (
     PASSIVE,
     Connections,
     ListedIkeSa,
+    after_rekey,
     endpoint,
     ike_sas_in,
     rekey_times,
@@ -99,8 +102,7 @@ _READ_A_TURN = _LISTED_A_TURN = 64
 _MESSAGE_IDS = (MessageType.IKE_MID_INITIATOR, MessageType.IKE_MID_RESPONDER)
 _REKEYS_SINCE = (5, 5, 2)
 """The first strongSwan release with the VICI command `rekey`."""
-_EVENTS = ("ike-updown", "ike-update")
-_PER_CPU_SINCE = (6, 0, 2)
+_EVENTS = ("ike-updown", "ike-update", "ike-rekey", "child-updown", "child-rekey")
 _OWN_VIRTUAL_IP = Uncarried(
     inbound_spi=0, what="the gateway has requested a virtual IP (vips, leftsourceip); use a fixed local_ts"
 )
@@ -305,6 +307,7 @@ class CharonFollower:
         async for some in in_turns(tuple(listed.values()), _LISTED_A_TURN):
             for sa in some:
                 self.ikev1.notice(sa)
+                self._take_lifetimes(sa)
                 client = self.table.client_of(sa.spis)
                 if client and not self.table.has_changed(client, since=revision):
                     self._take_listed(client, sa)
@@ -333,6 +336,10 @@ class CharonFollower:
             self._emit(self.table.cannot_be_carried(sa.spis, _OWN_VIRTUAL_IP))
         if sa.reauth_in_s is not None:
             self.table.note_reauth(sa.spis, trio.current_time() + sa.reauth_in_s)
+
+    def _take_lifetimes(self, sa: ListedIkeSa) -> None:
+        if lifetimes := lifetimes_in(sa, now_ns=time.monotonic_ns()):
+            self._emit(self.table.note_lifetimes(sa.spis, lifetimes))
 
     def _is_borrowed(self, remote: Endpoint | None) -> bool:
         return remote is not None and remote.address in borrowed_addresses(self.segment_count)
@@ -588,8 +595,6 @@ class CharonFollower:
                 "use only the rest of their sequence number range; upgrade to strongSwan 5.5.2 or later",
                 version,
             )
-        if version_numbers(version) >= _PER_CPU_SINCE:
-            await events.register(["child-updown"])
         listing = CharonListing(commands, listing_sas_max=self._settings.listing_sas_max)
         life = process_behind(events.socket) or await listing.started_at()
         is_first = self._last_process is None
@@ -658,7 +663,10 @@ class CharonFollower:
                 await self.catch_up()
                 await self.outbox.put_last(event)
         local, remote = endpoint(message, "local"), endpoint(message, "remote")
-        for sa in ike_sas_in(message):
+        is_rekey = name.endswith("-rekey")
+        for sa in ike_sas_in(after_rekey(message) if is_rekey else message):
+            if is_rekey or text(message, "up") == "yes":
+                self._take_lifetimes(sa)
             self.ikev1.notice(sa)
             if name == "ike-update" and local is not None and remote is not None:
                 # The HA messages that announce this IKE_SA may still be in the socket.

@@ -19,10 +19,10 @@ from gossipsa.backends.strongswan.files.charon_configuration import (
 )
 from gossipsa.backends.strongswan.files.child_settings import ALL_BITS, child_of_conn, child_settings, number
 from gossipsa.backends.strongswan.files.configuration_file import find_file, find_swanctl_file, is_enabled
-from gossipsa.backends.strongswan.files.lifetime_settings import ConfiguredLifetimes, configured_lifetimes
 
 _READ_AGAIN_S = 60.0
 """This finds a new file in an included directory that had none."""
+_UNLISTED_LIMITS = ("inactivity", "life_bytes", "life_packets", "lifebytes", "lifepackets")
 
 
 class ConfiguredChildren:
@@ -31,13 +31,19 @@ class ConfiguredChildren:
     Attributes:
         inheriting: the complete settings of each child that has its if_id from the connection.
         encapsulating: the connections that force UDP encapsulation.
+        settings: those of strongswan.conf.
+        over_times: each connection's `over_time` or `margintime`, unparsed; "" for swanctl's default.
+        limited: the names of the children that set a limit which VICI does not list. charon may not have
+            loaded it, so it may cause no more than a rekey.
     """
 
     def __init__(self) -> None:
         self.policies: ChildPolicies = {}
         self.inheriting: Mapping[tuple[str, str], Mapping[str, str]] = {}
-        self.lifetimes: ConfiguredLifetimes = {}
+        self.limited: frozenset[tuple[str, str]] = frozenset()
         self.encapsulating: frozenset[str] = frozenset()
+        self.over_times: Mapping[str, str] = {}
+        self.settings: Mapping[str, str] = {}
         self._versions: dict[Path, int] = {}
         self._read_s = -math.inf
         self._reading = trio.Lock()
@@ -61,11 +67,17 @@ class ConfiguredChildren:
             match path:
                 case ("connections", name, "children", child, key) if value:
                     children.setdefault((name, child), {})[key] = value
+        conns = {("", name): it.conn.settings for name, it in configuration.connections.items() if it.conn}
+        self.limited = frozenset(
+            names
+            for names, own in {**children, **conns}.items()
+            if any(own.get(key, "").strip("0smhd") for key in _UNLISTED_LIMITS)
+        )
         for name, connection in configuration.connections.items():
             # charon may list a `conn` as a child of another one.
             if (conn := connection.conn) is not None:
                 children["", name] = child_of_conn(conn.settings, connection.children[name].updown)
-        self.encapsulating = _encapsulating(configuration)
+        self.encapsulating, self.over_times = _encapsulating(configuration), _over_times(configuration)
         policies, inheriting = {}, {}
         for names, own in children.items():
             # charon does not load a connection with an invalid number either.
@@ -81,8 +93,7 @@ class ConfiguredChildren:
                 )
                 if inherited:
                     inheriting[names] = own | inherited
-        self.policies, self.inheriting = policies, inheriting
-        self.lifetimes = configured_lifetimes(configuration)
+        self.policies, self.inheriting, self.settings = policies, inheriting, configuration.settings
 
 
 def _policy(settings: Mapping[str, str], charon: Mapping[str, str]) -> ChildPolicy:
@@ -111,6 +122,15 @@ def _encapsulating(configuration: CharonConfiguration) -> frozenset[str]:
             default=False,
         )
     )
+
+
+def _over_times(configuration: CharonConfiguration) -> dict[str, str]:
+    return {
+        name: (it.conn.settings.get("margintime") or it.conn.settings.get("rekeymargin") or "9m")
+        if it.conn
+        else configuration.swanctl.values.get(("connections", name, "over_time"), "")
+        for name, it in configuration.connections.items()
+    }
 
 
 def _paths(configuration: CharonConfiguration) -> set[Path]:

@@ -6,8 +6,10 @@ Source: strongSwan, src/libcharon/plugins/vici/vici_query.c (list_ike, list_chil
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
+from typing import NamedTuple
 
 from gossipsa.backends.strongswan.vici.vici_codec import ViciMessage, subsections, text
+from gossipsa.core.model.inputs import RekeyTimesListed
 from gossipsa.identifiers import IKE_SPI_BYTES, Endpoint, IpAddress
 from gossipsa.ipsec.security_association import IkeSpis
 
@@ -20,12 +22,22 @@ NAT_CONDITIONS = {"nat-any": 1 << 0, "nat-local": 1 << 1, "nat-remote": 1 << 2, 
 _ANY = ("%any", "%any4", "%any6", "0.0.0.0", "::")
 
 
+class ListedTimers(NamedTuple):
+    """The timers of an SA. One that is overdue is negative, and one that is off is None."""
+
+    age_s: int
+    rekey_in_s: int | None
+    end_in_s: int | None
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListedChildSa:
     name: str
     unique_id: str
     """The ID by which VICI commands refer to this CHILD_SA."""
     inbound_spi: int
+    outbound_spi: int = field(default=0, compare=False)
+    timers: ListedTimers | None = field(default=None, compare=False)
     is_per_cpu: bool = False
     """True for a per-CPU SA (RFC 9611)."""
     is_current: bool = field(default=True, compare=False)
@@ -62,6 +74,8 @@ class ListedIkeSa:
     nat: int = field(default=0, compare=False)
     """The bits of `NAT_CONDITIONS`."""
     virtual_addresses: tuple[IpAddress, ...] = field(default=(), compare=False)
+    timers: ListedTimers | None = field(default=None, compare=False)
+    """None unless the IKE_SA is ESTABLISHED."""
     reauth_in_s: int | None = field(default=None, compare=False)
     is_asking: bool = field(default=False, compare=False)
     """True while charon awaits a response."""
@@ -89,8 +103,7 @@ class ListedChild:
     local: tuple[AddressRange | None, ...] = ()
     remote: tuple[AddressRange | None, ...] = ()
     """Addresses of the traffic selectors; None where they follow the addresses of the IKE_SA ("dynamic")."""
-    rekey_s: int | None = field(default=None, compare=False)
-    """0 for never. None if traffic volume also causes rekeys."""
+    has_volume_limit: bool = field(default=False, compare=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -113,15 +126,25 @@ Connections = Mapping[str, ListedConnection]
 """By name."""
 
 
-def rekey_times(connections: Connections) -> dict[tuple[str, str], int]:
-    """Return the intervals by the names of connection and child, with "" for the IKE_SA."""
-    times = {}
-    for name, connection in connections.items():
-        times[name, ""] = connection.rekey_s
-        times |= {
-            (name, child): it.rekey_s for child, it in connection.children.items() if it.rekey_s is not None
-        }
-    return times
+def rekey_times(connections: Connections) -> RekeyTimesListed:
+    """Return the settings for rekeys that charon has loaded."""
+    children = ((name, *child) for name, each in connections.items() for child in each.children.items())
+    return RekeyTimesListed(
+        seconds={name: each.rekey_s for name, each in connections.items()},
+        limited=frozenset((name, child) for name, child, each in children if each.has_volume_limit),
+    )
+
+
+def after_rekey(event: ViciMessage) -> ViciMessage:
+    """Return an ike-rekey or child-rekey event as the listing of the new SA."""
+    listing: ViciMessage = {}
+    for name, section in subsections(event).items():
+        if children := subsections(section).get("child-sas"):
+            new = {child: each.get("new", {}) for child, each in subsections(children).items()}
+            listing[name] = {**section, "child-sas": new}
+        else:
+            listing[name] = section.get("new", {})
+    return listing
 
 
 def ike_sas_in(message: ViciMessage) -> Iterator[ListedIkeSa]:
@@ -147,6 +170,7 @@ def ike_sas_in(message: ViciMessage) -> Iterator[ListedIkeSa]:
             has_own_virtual_ip="local-vips" in section,
             nat=sum(bit for key, bit in NAT_CONDITIONS.items() if key in section),
             virtual_addresses=tuple(_addresses(section.get("remote-vips"))),
+            timers=_timers(section, "established"),
             reauth_in_s=_seconds(section, "reauth-time"),
             is_asking="tasks-active" in section,
             is_deleting=text(section, "state") != "REKEYED"
@@ -189,9 +213,9 @@ def connections_in(message: ViciMessage) -> Iterator[tuple[str, ListedConnection
                     child: ListedChild(
                         mode=text(described, "mode"),
                         has_label="label" in described,
-                        rekey_s=None
-                        if _seconds(described, "rekey_bytes") or _seconds(described, "rekey_packets")
-                        else _seconds(described, "rekey_time"),
+                        has_volume_limit=bool(
+                            _seconds(described, "rekey_bytes") or _seconds(described, "rekey_packets")
+                        ),
                         local=tuple(_ranges(described.get("local-ts"))),
                         remote=tuple(_ranges(described.get("remote-ts"))),
                     )
@@ -208,6 +232,12 @@ def _seconds(section: ViciMessage, key: str) -> int | None:
         return int(text(section, key))
     except ValueError:
         return None
+
+
+def _timers(section: ViciMessage, age_key: str) -> ListedTimers | None:
+    if (age_s := _seconds(section, age_key)) is None:
+        return None
+    return ListedTimers(age_s, _seconds(section, "rekey-time"), _seconds(section, "life-time"))
 
 
 def _addresses(listed: object) -> Iterator[IpAddress]:
@@ -240,12 +270,15 @@ def _children(section: ViciMessage) -> Iterator[ListedChildSa]:
     for child in subsections(children).values():
         try:
             inbound_spi = int(text(child, "spi-in"), 16)
+            outbound_spi = int(text(child, "spi-out") or "0", 16)
         except ValueError:
             continue
         yield ListedChildSa(
             name=text(child, "name"),
             unique_id=text(child, "uniqueid"),
             inbound_spi=inbound_spi,
+            outbound_spi=outbound_spi,
+            timers=_timers(child, "install-time"),
             is_per_cpu=text(child, "per-cpu-sas") == "yes",
             is_current=text(child, "state") in ("INSTALLED", "REKEYING"),
             is_encapsulated="encap" in child,

@@ -163,9 +163,6 @@ class Arming(FailoverComponent):
         if self._is_possible:
             self._to_review[client] = None
 
-    def review_all(self) -> None:
-        self._to_review |= dict.fromkeys(self._armed)
-
     def disarm(self, client: ClientId) -> None:
         """Keep a client's messages from being sent, because its copy, lanes or rivals are changing."""
         armed = self._armed.get(client)

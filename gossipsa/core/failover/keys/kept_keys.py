@@ -11,8 +11,6 @@ The rekey after a takeover (rule R8) has four purposes:
 After an exact move (final_states.py), the first does not apply, and `why_rekey` checks the others.
 """
 
-from collections.abc import Mapping
-
 from gossipsa.core.failover.keys.sa_ages import SaAges
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
@@ -37,8 +35,6 @@ class KeptKeys(FailoverComponent):
         super().__init__(shared)
         self._ledger = shared.ledger
         self.dates = SaAges(shared)
-        self.rekey_times: Mapping[tuple[str, str], int] = {}
-        """As in `RekeyTimesListed`."""
 
     def ages(self, context: ClientContext, now_ns: int) -> tuple[int, tuple[KeyAge, ...]]:
         """Return the age of the IKE_SA, and those of the CHILD_SAs that are owed no rekey, in ms."""
@@ -81,11 +77,14 @@ class KeptKeys(FailoverComponent):
             return "rekey_after_takeover is set"
         if evidence.former is not None:
             return "its former owner has not sent its last sequence numbers"
+        dates, limited = self.dates.of(context), self._ike_daemon.configured.limited
         for child in record.state.children:
             if child.outbound_spi not in evidence.kept_spis:
                 return "its keys are due for replacement, as after a failover or a restart of gossipsa"
-            if (context.ike_sa.connection, child.name) not in self.rekey_times:
-                return "its keys have a limit in bytes or packets, or an unknown lifetime"
+            if (date := dates.get(child.outbound_spi)) is None or date.lifetime is None:
+                return "the lifetime of its keys is unknown"
+            if date.lifetime.has_other_limits or (context.ike_sa.connection, child.name) in limited:
+                return "its keys have a limit in bytes, packets or inactivity"
         if not self._ledger.keeps_spares or not self.has_numbers_to_spare(record):
             return "its keys have too few sequence numbers left for further moves"
         return ""

@@ -1,17 +1,16 @@
 """Runs the IKE daemon's timers for imported SAs, whose age it does not know (rule R19).
 
-An import restarts the timers for rekeys and hard lifetimes, and starts none for inactivity. Worse, a charon
-that had the client before still has its first timers, and finds the IKE_SA by its SPIs. So gossipsa does for
-each imported SA what the IKE daemon would have done, counted from the SA's negotiation. These requests time
-out as the IKE daemon's own do, which removes a client that has vanished.
+An import restarts the timers for rekeys and hard lifetimes, with the settings of that moment. So gossipsa
+does for each imported SA what the IKE daemon would have done, at the deadlines in the record. These requests
+time out as the IKE daemon's own do, which removes a client that has vanished.
 
 A key whose hard lifetime ends before the IKE daemon can act on that is discarded, or is not installed at all.
 
-An IKE_SA of unknown age gets an extra rekey instead. kept_keys.py does that for CHILD_SAs.
+An SA whose deadlines are unknown is left to the IKE daemon's timers, and gets an extra rekey: an IKE_SA here,
+and a CHILD_SA in kept_keys.py.
 """
 
-import zlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import NamedTuple
 
 import msgspec
@@ -21,33 +20,31 @@ from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import Due
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.failover.state.rekeying import Need, Rekeying
-from gossipsa.core.model.dates import MS, spi_of
-from gossipsa.core.model.effects import DiscardKey, ExpireChild, TerminateClient
-from gossipsa.core.model.inputs import RekeyTimesListed
-from gossipsa.core.model.lifetimes import Lifetime
+from gossipsa.core.failover.state.rekeying import Need, Rekeying, is_awake_since
+from gossipsa.core.model.dates import MS, Lifetime, spi_of
+from gossipsa.core.model.effects import DiscardKey, ExpireChild
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.timers import BACKLOG_AT_ONCE, Timers, earliest
 from gossipsa.identifiers import ClientId
+from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ipsec.security_association import ClientState
 
 _S = 1_000_000_000
 _REQUESTS_MAX, _REPEAT_MIN_NS = 3, 10 * _S
 """A change of message IDs or a restart can lose a request. charon repeats a refused one by itself."""
-_IKE_GRACE_NS, _CHILD_GRACE_NS = 30 * _S, 2 * _S
+_GRACE_NS = 2 * _S
 """A rekey that gossipsa could not request in time gets this long before the hard lifetime ends the SA."""
 _MOVED_NS = 10 * _S
 """A client has repeated the requests that its move has delayed by then."""
 _GIVEN_UP_S = 165
 """How long charon repeats a request by default."""
-_IDLE_CHECKS = 10
-"""The counters are compared so often within `inactivity`."""
 _UNDATED_NS = 60 * _S
 """The longest delay of an extra rekey. A client that has come by ticket may still retransmit a request to
 its former gateway, which can be answered only on the old IKE_SA."""
 _AWAKE_NS = 5 * _S
 _LACKING_NS = 10 * _S
 """A deferred import restarts the timers itself. This covers an activation that is retried."""
+_UNKNOWN = Lifetime(0)
 WATCHED_NS = 60 * _S
 """The longest deadline for the keys of a takeover, which may end without cancelling it."""
 
@@ -57,48 +54,31 @@ class _Sa(NamedTuple):
     is_child: bool
     is_imported: bool
     at_ns: int | None
+    """None if the deadlines are unknown."""
     lifetime: Lifetime
+
+    def _after(self, seconds: int) -> int | None:
+        return self.at_ns + seconds * _S if self.at_ns is not None and seconds else None
 
     @property
     def rekey_ns(self) -> int | None:
-        """The random part comes from the SPI, so every owner draws the same.
-
-        The IKE daemon's own draw is unknown. Its earliest deletion of an IKE_SA must not precede this rekey.
-        """
-        rekey_s, rand_s, hard_s = self.lifetime[:3]
-        if self.at_ns is None or not rekey_s:
-            return None
-        most_ns = min(rand_s, rekey_s) * _S
-        least_ns = 0 if self.is_child else max(0, most_ns - max(0, hard_s - rekey_s) * _S // 2)
-        draw = zlib.crc32(self.spi.to_bytes(8))
-        return self.at_ns + rekey_s * _S - least_ns - ((most_ns - least_ns) * draw >> 32)
-
-    def due_ns(self, *, is_early: bool) -> int | None:
-        """Return when the IKE daemon acts on an SA of its own, with its earliest or its latest draw."""
-        if self.at_ns is None or not self.lifetime.rekey_s:
-            return self.end_ns
-        return self.at_ns + (self.lifetime.rekey_s - self.lifetime.rand_s * is_early) * _S
+        return self._after(self.lifetime.rekey_s)
 
     @property
     def end_ns(self) -> int | None:
-        if self.at_ns is None or not self.lifetime.hard_s:
-            return None
-        if self.is_child or (rekey_ns := self.rekey_ns) is None:
-            return self.at_ns + self.lifetime.hard_s * _S
-        return rekey_ns + self.margin_ns
+        return self._after(self.lifetime.hard_s)
 
     @property
     def abandoned_ns(self) -> int | None:
         """A rekey interval is added, because a client that is merely idle may not answer path tests."""
-        rekey_s, rand_s, hard_s = self.lifetime[:3]
-        if self.at_ns is None or not (rekey_s or hard_s):
-            return None
-        return self.at_ns + max(2 * rekey_s - rand_s, (rekey_s or hard_s) + _GIVEN_UP_S) * _S
+        rekey_s = self.lifetime.rekey_s
+        asked_s = rekey_s or self.lifetime.hard_s
+        return self._after(asked_s and max(2 * rekey_s, asked_s + _GIVEN_UP_S))
 
     @property
     def margin_ns(self) -> int:
-        """The time that a rekey has. By default, that is a tenth of `rekey_time`."""
-        rekey_s, _, hard_s = self.lifetime[:3]
+        """The time over which the requests for a rekey are spread."""
+        rekey_s, hard_s = self.lifetime.rekey_s, self.lifetime.hard_s
         return max(0, hard_s - rekey_s) * _S if hard_s else rekey_s * _S // 10
 
 
@@ -112,11 +92,8 @@ class _Progress(msgspec.Struct):
     endings: int = 0
     ended_ns: int = 0
     """How often, and when last, its end was requested."""
-    counters: tuple[int, int] | None = None
-    used_ns: int = 0
-    """When the counters were first seen to have these values."""
     turn_ns: int | None = None
-    """When an IKE_SA of unknown age gets its extra rekey."""
+    """When an IKE_SA with unknown deadlines gets its extra rekey."""
     is_silent: bool = False
     """True while that waits for a sign of the client."""
     is_lacking: bool = False
@@ -136,21 +113,15 @@ class Lifetimes(FailoverComponent):
         super().__init__(shared)
         self._ages, self._ids = ages, ids
         self._rekeying = Rekeying(shared)
-        self._lifetimes: Mapping[tuple[str, str], Lifetime] = {}
         self._timers: Timers[ClientId] = Timers()
         self._progress: dict[ClientId, dict[int, _Progress]] = {}
         self._next_turn_ns = 0
         self._deadlines.on(Due.EXPIRY, self._watch_takeover)
 
-    def listed(self, event: RekeyTimesListed, *, now_ns: int) -> bool:
-        """Take the lifetimes that the IKE daemon has loaded. Return True if they have changed."""
-        usual = {names: Lifetime(seconds, seconds // 10) for names, seconds in event.seconds.items()}
-        if (lifetimes := usual | dict(event.lifetimes)) == self._lifetimes:
-            return False
-        self._lifetimes = lifetimes
+    def settings_changed(self, now_ns: int) -> None:
+        """Look at all clients again. The settings decide whether an IKE_SA gets an extra rekey."""
         for client in self._progress:
             self._timers.set(client, now_ns)
-        return True
 
     def imported(self, context: ClientContext, *, now_ns: int) -> None:
         """Start the timers of a client that the IKE daemon has imported, for this instance or another."""
@@ -190,9 +161,9 @@ class Lifetimes(FailoverComponent):
             for sa in self._sas(context)
         )
 
-    def is_due(self, context: ClientContext, is_early: bool, now_ns: int) -> bool:
-        """True if a plain gateway would have begun to rekey or delete an SA: see `_Sa.due_ns`."""
-        times = (sa.due_ns(is_early=is_early) for sa in self._sas(context))
+    def is_due(self, context: ClientContext, now_ns: int) -> bool:
+        """True if a plain gateway would have begun to rekey or delete an SA."""
+        times = (sa.rekey_ns or sa.end_ns for sa in self._sas(context))
         return any(due_ns is not None and now_ns >= due_ns for due_ns in times)
 
     def has_expired(self, context: ClientContext, *, now_ns: int) -> bool:
@@ -236,12 +207,11 @@ class Lifetimes(FailoverComponent):
     def _sas_in(self, record: ClientRecord) -> Iterator[_Sa]:
         """Yield each SA that has an entry among the dates."""
         dates, ike_sa = self._ages.clocks.local(record.dates), record.state.ike_sa
-        children = {each.outbound_spi: each.name for each in record.state.children}
-        for spi, name in {spi_of(ike_sa): "", **children}.items():
+        children = [each.outbound_spi for each in record.state.children]
+        for spi in (spi_of(ike_sa), *children):
             if (date := dates.get(spi)) is not None:
-                lifetime = self._lifetimes.get((ike_sa.connection, name), Lifetime(0))
-                at_ns = None if date.at_ms is None else date.at_ms * MS
-                yield _Sa(spi, spi in children, date.is_imported, at_ns, lifetime)
+                at_ns = None if date.at_ms is None or date.lifetime is None else date.at_ms * MS
+                yield _Sa(spi, spi in children, date.is_imported, at_ns, date.lifetime or _UNKNOWN)
 
     def _note_expiry(self, context: ClientContext, sa: _Sa, now_ns: int) -> int | None:
         """Keep this owner and the next from using a key whose CHILD_SA outlives it."""
@@ -281,12 +251,9 @@ class Lifetimes(FailoverComponent):
         if progress.endings:
             return self._end(context, sa, progress, now_ns)
         if sa.at_ns is None and not sa.is_child:
-            return self._replace_undated(context, sa, progress, now_ns)
-        return earliest(
-            self._rekey(context, sa, progress, now_ns),
-            self._expire(context, sa, progress, now_ns),
-            self._close_if_idle(context, sa, progress, now_ns),
-        )
+            return self._replace_undated(context, progress, now_ns)
+        rekey_ns = self._rekey(context, sa, progress, now_ns)
+        return earliest(rekey_ns, self._expire(context, sa, progress, now_ns))
 
     def _rekey(self, context: ClientContext, sa: _Sa, progress: _Progress, now_ns: int) -> int | None:
         if (due_ns := sa.rekey_ns) is None or progress.requests >= _REQUESTS_MAX:
@@ -314,48 +281,26 @@ class Lifetimes(FailoverComponent):
         if sa.lifetime.rekey_s and sa.margin_ns:
             if progress.asked_ns is None:
                 return None
-            grace_ns = _CHILD_GRACE_NS if sa.is_child else _IKE_GRACE_NS
-            end_ns = max(end_ns, progress.asked_ns + min(sa.margin_ns, grace_ns))
+            end_ns = max(end_ns, progress.asked_ns + min(sa.margin_ns, _GRACE_NS))
         return end_ns if now_ns < end_ns else self._end(context, sa, progress, now_ns)
 
     def _end(self, context: ClientContext, sa: _Sa, progress: _Progress, now_ns: int) -> int | None:
-        """End an SA that has expired or is idle. Like a rekey, that is repeated if the SA stays."""
+        """End a CHILD_SA that has expired. Like a rekey, that is repeated if the SA stays."""
         if progress.endings >= _REQUESTS_MAX:
             return None
         if now_ns < progress.ended_ns + _REPEAT_MIN_NS and progress.endings:
             return progress.ended_ns + _REPEAT_MIN_NS
         if progress.endings and context.is_asked:
             return now_ns + _REPEAT_MIN_NS
-        is_idle = (end_ns := sa.end_ns) is None or now_ns < end_ns
-        need = Need.EXPIRY if sa.is_child and not is_idle else Need.TIMER
-        if wait := self._rekeying.why_not_rekey(context, need, now_ns=now_ns):
+        if wait := self._rekeying.why_not_rekey(context, Need.EXPIRY, now_ns=now_ns):
             return wait.until_ns
-        client, state = context.client, context.record.state
-        if not sa.is_child or (is_idle and sa.lifetime.closes_ike_sa and len(state.children) == 1):
-            self._outbox.do(TerminateClient(client))
-        elif is_idle:
-            self._rekeying.children(context, (sa.spi,), Need.TIMER, by_deletion=True, now_ns=now_ns)
-        else:
-            self._outbox.do(ExpireChild(client, state, sa.spi))
+        self._outbox.do(ExpireChild(context.client, context.record.state, sa.spi))
         progress.endings, progress.ended_ns = progress.endings + 1, now_ns
         return now_ns + _REPEAT_MIN_NS
 
-    def _close_if_idle(self, context: ClientContext, sa: _Sa, progress: _Progress, now_ns: int) -> int | None:
-        """The time of the last packet is not replicated, so a move counts as activity."""
-        if progress.endings or not (limit_ns := sa.lifetime.inactivity_s * _S):
-            return None
-        read = context.record.counters_of(sa.spi)
-        if (counters := (read.sent, read.received) if read else (0, 0)) != progress.counters:
-            progress.counters, progress.used_ns = counters, now_ns
-        if now_ns < progress.used_ns + limit_ns:
-            return min(progress.used_ns + limit_ns, now_ns + max(_S, limit_ns // _IDLE_CHECKS))
-        return self._end(context, sa, progress, now_ns)
-
-    def _replace_undated(
-        self, context: ClientContext, sa: _Sa, progress: _Progress, now_ns: int
-    ) -> int | None:
-        """Rekey an IKE_SA of unknown age in its turn, once the client is known to be awake."""
-        if (delay_ns := self._undated_delay_ns(context, sa)) is None or progress.requests >= _REQUESTS_MAX:
+    def _replace_undated(self, context: ClientContext, progress: _Progress, now_ns: int) -> int | None:
+        """Rekey an IKE_SA with unknown deadlines in its turn, once the client is known to be awake."""
+        if (delay_ns := self._undated_delay_ns(context)) is None or progress.requests >= _REQUESTS_MAX:
             return None
         if progress.turn_ns is None:
             if now_ns < progress.since_ns + delay_ns:
@@ -364,7 +309,7 @@ class Lifetimes(FailoverComponent):
             self._next_turn_ns = progress.turn_ns + self._settings.rekey_interval_ns
         if now_ns < progress.turn_ns:
             return progress.turn_ns
-        progress.is_silent = not _is_awake(context, now_ns)
+        progress.is_silent = not is_awake_since(context, now_ns - _AWAKE_NS)
         if progress.is_silent:
             # Unlike the rekey, gossipsa's own request never times out.
             if self._rekeying.why_not_rekey(context, Need.TIMER, now_ns=now_ns) is None:
@@ -377,25 +322,21 @@ class Lifetimes(FailoverComponent):
         progress.turn_ns, progress.requests = now_ns + _UNDATED_NS, progress.requests + 1
         return progress.turn_ns
 
-    def _undated_delay_ns(self, context: ClientContext, sa: _Sa) -> int | None:
+    def _undated_delay_ns(self, context: ClientContext) -> int | None:
         """Return how soon after its import such an IKE_SA is rekeyed; None for never.
 
-        One from a ticket is replaced even if it has no lifetime: the ticket has crossed the public network,
-        and other gateways can decrypt it.
+        One from a ticket is replaced even if the connection has no rekeys: the ticket has crossed the public
+        network, and other gateways can decrypt it.
         """
         taken = context.evidence.taken
         is_from_ticket = taken is not None and taken.is_from_ticket
-        if not sa.lifetime.rekey_s:
+        if refuses_child_rekeys(context.ike_sa) and not is_from_ticket:
+            return None
+        if not (rekey_s := self._ike_daemon.configured.seconds.get(context.ike_sa.connection)):
             return _UNDATED_NS if is_from_ticket and self._settings.rekey_after_takeover else None
-        delay_ns = min(_UNDATED_NS, sa.margin_ns // 2)
+        delay_ns = min(_UNDATED_NS, rekey_s * _S // 20)
         earlier = context.record.former_owners if taken is None else (taken.home, *taken.former_owners)
         if not is_from_ticket and (self._me.gateway in earlier or (taken is None and earlier)):
             # This IKE daemon may still have the timers from the client's earlier stay.
             return min(delay_ns, self._settings.rekey_delay_ns)
         return delay_ns
-
-
-def _is_awake(context: ClientContext, now_ns: int) -> bool:
-    ids = context.window
-    has_answered = ids is not None and ids.is_certain and ids.is_in_sync and ids.since_ns > now_ns - _AWAKE_NS
-    return has_answered or context.evidence.is_heard_since(now_ns - _AWAKE_NS)

@@ -161,7 +161,9 @@ class RaisedCeilings(FailoverComponent):
         if context is None:
             return
         record = context.record
-        self._outbox.report("fence-hit" if event.hard else "fence-near", client=record.client)
+        # A key that has expired or is spoiled is installed with a limit of 0.
+        if event.outbound_spi not in (*context.installed.expired, *record.spoiled):
+            self._outbox.report("fence-hit" if event.hard else "fence-near", client=record.client)
         if event.hard or not refuses_child_rekeys(record.state.ike_sa):
             self._rekeying.children(context, (event.outbound_spi,), Need.LIMIT, now_ns=now_ns)
         ceiling = record.ceiling_of(event.outbound_spi)

@@ -1,11 +1,15 @@
-"""Keeps the dates in the records of owned clients, and tells other gateways the clocks that they refer to."""
+"""Keeps the dates and lifetimes in owned clients' records, and tells other gateways the dates' clocks."""
 
 from collections.abc import Iterable, Mapping
 
+from msgspec.structs import replace
+
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.model.dates import CLOCKS_MAX, MS, Clocks, SaDate, SaDates, TellClocks, spi_of
+from gossipsa.core.failover.state.rekeying import give_up_ms
+from gossipsa.core.model.dates import CLOCKS_MAX, MS, Clocks, Lifetime, SaDate, SaDates, TellClocks, spi_of
 from gossipsa.core.model.failover_messages import CorrectPresumption, EntrustRecord
+from gossipsa.core.model.lifetimes import ListedLifetime
 from gossipsa.core.model.outbox import StateMessage
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import PutRecords, ReturnRecords
@@ -51,7 +55,21 @@ class SaAges(FailoverComponent):
             dates.pop(spi, None)
             if self.was_member:
                 dates[spi] = SaDate(spi, None, is_imported=True)
-        self._store_dates(context, dates.values())
+        self._store_dates(context, dates.values(), is_new=not is_same)
+
+    def listed(self, context: ClientContext, lifetimes: Iterable[ListedLifetime]) -> None:
+        """Record the deadlines of the SAs that the IKE daemon has negotiated itself. They never change."""
+        dates, state = self.of(context), context.record.state
+        names = {spi_of(state.ike_sa): "", **{each.outbound_spi: each.name for each in state.children}}
+        new = {}
+        for each in lifetimes:
+            date = dates.get(each.spi)
+            if each.spi in names and (date is None or not (date.is_imported or date.lifetime)):
+                is_limited = (state.ike_sa.connection, names[each.spi]) in self._ike_daemon.configured.limited
+                lifetime = Lifetime(each.rekey_s, each.hard_s, is_limited)
+                new[each.spi] = SaDate(each.spi, each.at_ns // MS, lifetime=lifetime)
+        if new:
+            self._store_dates(context, (dates | new).values())
 
     def imported(self, context: ClientContext, stated_ms: Mapping[int, int] | None = None) -> None:
         """Note that the IKE daemon's timers start again for all SAs.
@@ -59,9 +77,9 @@ class SaAges(FailoverComponent):
         Args:
             stated_ms: dates from the former owner's `FinalState`, for SAs that the record does not date.
         """
-        known = {spi: each.at_ms for spi, each in self.of(context).items()}
-        dates = {**(stated_ms or {}), **{spi: at_ms for spi, at_ms in known.items() if at_ms is not None}}
-        self._store_dates(context, (SaDate(spi, dates.get(spi), True) for spi in _spis(context.record.state)))
+        dates = {spi: SaDate(spi, (stated_ms or {}).get(spi)) for spi in _spis(context.record.state)}
+        dates |= {spi: it for spi, it in self.of(context).items() if spi in dates and it.at_ms is not None}
+        self._store_dates(context, (replace(each, is_imported=True) for each in dates.values()), is_new=True)
 
     def adopted(self, context: ClientContext) -> None:
         """Take over the previous instance's dates. A moved client without any was imported."""
@@ -70,8 +88,11 @@ class SaAges(FailoverComponent):
         else:
             self._store_dates(context, self.of(context).values())
 
-    def _store_dates(self, context: ClientContext, dates: Iterable[SaDate]) -> None:
-        self._replicator.date(context.client, SaDates(self.clocks.own, tuple(dates)))
+    def _store_dates(self, context: ClientContext, dates: Iterable[SaDate], *, is_new: bool = False) -> None:
+        """`is_new` is true if the IKE daemon has just created the IKE_SA, with its present settings."""
+        configured_ms = self._ike_daemon.configured.give_up_ms
+        least_ms = configured_ms if is_new else give_up_ms(context, configured_ms)
+        self._replicator.date(context.client, SaDates(self.clocks.own, tuple(dates), least_ms))
 
     def finish(self, *, now_ns: int) -> None:
         """Send the clocks ahead of this run's records."""

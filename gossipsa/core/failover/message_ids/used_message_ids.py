@@ -59,6 +59,7 @@ class UsedMessageIds(FailoverComponent):
         self._rekeying = Rekeying(shared)
         self._deadlines.on(Due.UNTAKEN, self._retransmit)
         self._deadlines.on(Due.WOKEN, self._rekey_woken)
+        self._deadlines.on(Due.UNHEARD, self._ask_unheard)
         self._deadlines.on(Due.CORRECTED, self._rekey_corrected)
         self._missed: dict[ClientId, tuple[MessageIds, int]] = {}
         """The clients whose skip a hung IKE daemon has missed, with the ID that it has really passed."""
@@ -340,9 +341,12 @@ class UsedMessageIds(FailoverComponent):
             context.record.awaits_keys or context.installed.unusable or context.has_question or ids.is_reclaim
         )
         is_urgent = is_urgent or context.owned.is_presumed
-        if not is_urgent and _only_daemon_asks(ids) and now_ns < (ids.asked_ns or 0) + _LAST_SENT_NS:
+        most_ns = 2 * (self._rekeying.rescue_step_ns(context) or _LAST_SENT_NS)
+        last_sent_ns = (ids.asked_ns or 0) + min(_LAST_SENT_NS, most_ns)
+        if not is_urgent and _only_daemon_asks(ids) and now_ns < last_sent_ns:
             return
-        is_overdue = now_ns - ids.since_ns >= (_URGENT_NS if is_urgent or ids.has_leapt else _PATIENT_NS)
+        wait_ns = _URGENT_NS if is_urgent or ids.has_leapt else _PATIENT_NS
+        is_overdue = now_ns - ids.since_ns >= min(wait_ns, most_ns)
         gap = max(0, ids.end - ids.position)
         if is_overdue and gap < _REACH and context.state in (State.OURS, State.RECLAIMING):
             # mark: leap
@@ -375,6 +379,10 @@ class UsedMessageIds(FailoverComponent):
     def _rekey_corrected(self, context: ClientContext, now_ns: int) -> None:
         if context.is_ours:
             self.rekey_after_request(context, now_ns=now_ns)
+
+    def _ask_unheard(self, context: ClientContext, now_ns: int) -> None:
+        if context.state is State.OURS:
+            self.confirm(context, now_ns=now_ns)
 
     def _rekey_woken(self, context: ClientContext, now_ns: int) -> None:
         if context.is_ours:

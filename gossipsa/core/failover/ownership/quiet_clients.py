@@ -5,16 +5,19 @@ rekeyed until it has answered a request of gossipsa, which never times out. Any 
 before its rekey. That rekey is then suspended, and repeated when the client is back. A rekey that
 replaces one of the IKE daemon's own timers is never suspended (lifetimes.py). Nor is any request once
 such a timer is due, because a plain gateway would give the client up too.
+
+The times here suit charon's default retransmissions. With shorter ones, `_rescue_early` acts instead.
 """
 
 from gossipsa.core.failover.keys.lifetimes import Lifetimes
 from gossipsa.core.failover.keys.paced_rekeys import PacedRekeys
 from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
-from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.client_context import ClientContext, MessageIds
 from gossipsa.core.failover.state.client_contexts import Due
 from gossipsa.core.failover.state.contact import RECENT_NS
 from gossipsa.core.failover.state.isolation import REJOINING_NS
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover.state.rekeying import Rekeying
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.failover.takeover.reinstallations import Reinstallations
 from gossipsa.core.model.effects import Report
@@ -56,6 +59,7 @@ class QuietClients(FailoverComponent):
         self._rekeys = rekeys
         self._reinstallations = reinstallations
         self._lifetimes = lifetimes
+        self._rekeying = Rekeying(shared)
         self._alone_ns: int | None = None
         self._deadlines.on(Due.ROAMED, self._follow)
         self._deadlines.on(Due.OWN_REKEY, self._suspend_rekey)
@@ -154,14 +158,13 @@ class QuietClients(FailoverComponent):
 
     def rekey_requested(self, context: ClientContext, now_ns: int) -> None:
         """Watch a rekey that gossipsa is requesting now."""
-        ids = context.watch_message_ids()
-        if not self._deadlines.has(Due.OWN_REKEY, context):
-            ids.before_rekey = ids.reported
+        context.watch_message_ids().rekey_asked_ns = now_ns
         self._watch_rekey(context, now_ns)
 
     def _watch_rekey(self, context: ClientContext, now_ns: int) -> None:
         if not self._deadlines.has(Due.OWN_REKEY, context):
-            self._deadlines.set(Due.OWN_REKEY, context, now_ns + _UNANSWERED_NS)
+            wait_ns = self._rekeying.rescue_step_ns(context) or _UNANSWERED_NS
+            self._deadlines.set(Due.OWN_REKEY, context, now_ns + wait_ns)
 
     def lacks_keys(self, context: ClientContext, now_ns: int, before: ClientRecord | None = None) -> None:
         """Handle the IKE daemon's report of a client that has a CHILD_SA with unknown keys."""
@@ -196,14 +199,26 @@ class QuietClients(FailoverComponent):
     def _suspend_rekey(self, context: ClientContext, now_ns: int) -> None:
         if not context.is_ours or (ids := context.window) is None or self._lifetimes.is_waiting_for(context):
             return
+        if step_ns := self._rekeying.rescue_step_ns(context):
+            self._rescue_early(context, ids, step_ns, now_ns)
+            return
         is_overdue = now_ns - ids.since_ns >= _UNANSWERED_NS // 2
         is_silent = is_overdue and not context.evidence.is_heard_since(now_ns - RECENT_NS)
-        # If the rekey is queued behind another request, the IKE daemon's draw may have been an early one.
-        is_queued = ids.before_rekey == ids.reported
-        if context.is_asked and is_silent and not self._lifetimes.is_due(context, is_queued, now_ns):
+        if context.is_asked and is_silent and not self._lifetimes.is_due(context, now_ns):
             # mark: rekey-suspended
             self._repair.suspend(context, now_ns=now_ns)
         elif context.is_asked:
+            self._watch_rekey(context, now_ns)
+
+    def _rescue_early(self, context: ClientContext, ids: MessageIds, step_ns: int, now_ns: int) -> None:
+        """Suspend a rekey after one step, even if the client was heard. Abort an IKE_SA's after another."""
+        if context.is_asked and not self._lifetimes.is_due(context, now_ns):
+            if ids.has_suspended and ids.declined_ns is not None:
+                self.abort_ike_rekey(context, now_ns)
+            elif ids.asked_ns is not None and now_ns - ids.asked_ns >= step_ns // 2:
+                self._repair.suspend(context, now_ns=now_ns)
+        # A busy IKE daemon may not have sent the request yet.
+        if context.is_ours and (context.is_asked or now_ns < ids.rekey_asked_ns + _UNANSWERED_NS):
             self._watch_rekey(context, now_ns)
 
 

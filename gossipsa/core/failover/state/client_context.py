@@ -344,8 +344,8 @@ class MessageIds(msgspec.Struct, gc=False):
     """By then the IKE daemon has repeated the request that the client has slept through."""
     searches: int = 0
     """How many of the `rounds` have tried a block of distant IDs."""
-    before_rekey: int | None = None
-    """`reported` when gossipsa requested a rekey. Until that changes, the rekey has not been sent."""
+    rekey_asked_ns: int = 0
+    """When gossipsa last requested a rekey."""
 
     @property
     def end(self) -> int:

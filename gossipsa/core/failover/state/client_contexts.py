@@ -59,6 +59,8 @@ class Due(IntEnum):
     """A presumed client has answered from an address that the IKE daemon does not know."""
     OWN_REKEY = auto()
     """quiet_clients.py: suspend a rekey that the client has not answered."""
+    UNHEARD = auto()
+    """used_message_ids.py: find out whether a client is awake, so that its extra rekey can begin."""
     LATE_UPDATE = auto()
     """late_rekeys.py: reinstall a client with the encapsulation that its former owner negotiated."""
     WOKEN = auto()

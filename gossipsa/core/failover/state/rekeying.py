@@ -5,9 +5,11 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.client_contexts import Due
 from gossipsa.core.failover.state.contact import WAKING_NS
 from gossipsa.core.failover.state.part import FailoverComponent
 from gossipsa.core.failover.state.states import State
+from gossipsa.core.model.dates import MS
 from gossipsa.core.model.effects import RekeyChild, RekeyIkeSa, RekeyUnknownChildren
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ipsec.security_association import ClientState
@@ -15,6 +17,11 @@ from gossipsa.ipsec.security_association import ClientState
 _POSTPONED_NS = 8_000_000_000
 """Longer than Android repeats one request. Some clients never pause for `WAKING_NS`."""
 _RETRY_NS = 1_000_000_000
+_AMPLE_MS, _SCANT_MS = 120_000, 20_000
+"""If the IKE daemon repeats a request for less than the first, the usual rescue of a sleeper comes too late.
+Below the second, a busy gateway may miss even an early one."""
+_STEP_MIN_NS, _STEP_MAX_NS = 200_000_000, 12_000_000_000
+_JUST_HEARD_NS = 1_000_000_000
 
 
 class Need(Enum):
@@ -46,6 +53,8 @@ class Obstacle(Enum):
     """The client is presumed. Its confirmation is followed by the rekey."""
     ASLEEP = auto()
     """The end of the message ID repair is followed by the rekey."""
+    UNHEARD = auto()
+    """The IKE daemon gives up so soon that the client must be awake now. gossipsa asks it."""
     ASKING = auto()
     """The client has just sent a request. A rekey that meets one costs Android its IKE_SA."""
     UNANSWERED = auto()
@@ -66,6 +75,7 @@ _OBSTACLES = {
         Obstacle.CONTESTED,
         Obstacle.ASKING,
         Obstacle.ASLEEP,
+        Obstacle.UNHEARD,
     ),
 }
 
@@ -93,12 +103,23 @@ class Rekeying(FailoverComponent):
                 # mark: blocked-rekey-waits-for-response
                 if now_ns < evidence.awaits_response_ns:
                     return Wait(obstacle, evidence.awaits_response_ns)
+            elif obstacle is Obstacle.UNHEARD:
+                is_scant = give_up_ms(context, self._ike_daemon.configured.give_up_ms) < _SCANT_MS
+                is_awake = is_awake_since(context, now_ns - _JUST_HEARD_NS)
+                if is_scant and not is_awake and not refuses_child_rekeys(context.ike_sa):
+                    self._deadlines.set(Due.UNHEARD, context, now_ns)
+                    return Wait(obstacle, now_ns + _JUST_HEARD_NS // 2)
             elif self._applies(obstacle, context, now_ns):
                 if obstacle is Obstacle.ASLEEP:
                     context.watch_message_ids().owes_rekey = True
                 is_timed = need in (Need.TIMER, Need.TIMER_AFTER_MOVE, Need.EXPIRY)
                 return Wait(obstacle, now_ns + _RETRY_NS if is_timed else None)
         return None
+
+    def rescue_step_ns(self, context: ClientContext) -> int | None:
+        """Return how long each step of a rescue may take, or None if the IKE daemon leaves ample time."""
+        total_ms = give_up_ms(context, self._ike_daemon.configured.give_up_ms)
+        return None if total_ms >= _AMPLE_MS else min(max(total_ms * MS // 4, _STEP_MIN_NS), _STEP_MAX_NS)
 
     def _applies(self, obstacle: Obstacle, context: ClientContext, now_ns: int) -> bool:
         match obstacle:
@@ -151,6 +172,20 @@ class Rekeying(FailoverComponent):
         if not (wait := self.why_not_rekey(context, need, now_ns=now_ns)):
             self._outbox.do(RekeyIkeSa(client=context.client, state=context.record.state))
         return wait
+
+
+def give_up_ms(context: ClientContext, configured_ms: int) -> int:
+    """Return how long the IKE daemon repeats a request, at least. gossipsa sees a reload a moment late."""
+    dates = context.record.dates
+    recorded_ms = None if dates is None else dates.give_up_ms
+    return configured_ms if recorded_ms is None else min(configured_ms, recorded_ms)
+
+
+def is_awake_since(context: ClientContext, since_ns: int) -> bool:
+    """True if the client has since sent a packet, or answered the last request."""
+    ids = context.window
+    has_answered = ids is not None and ids.is_certain and ids.is_in_sync and ids.since_ns > since_ns
+    return has_answered or context.evidence.is_heard_since(since_ns)
 
 
 def _pause_ns(context: ClientContext, wanted_ns: int) -> int:

@@ -3,6 +3,7 @@
 from dataclasses import replace
 from functools import partial
 
+import msgspec
 import trio
 
 from gossipsa.backends.ike_daemon import IkeDaemonEvent
@@ -68,7 +69,7 @@ class GuardsTask(Task):
     def with_lessor(self, event: IkeDaemonEvent) -> IkeDaemonEvent:
         """Name the other gateway from whose pool a client has its virtual IP, if there is one."""
         if isinstance(event, ClientChanged) and (lessor := self.networks.lessor_of(event.state)):
-            return ClientChanged(event.client, event.state, lessor, event.new_keys)
+            return msgspec.structs.replace(event, leased_by=lessor)
         return event
 
     def _note(self, effect: NoteClientNetworks) -> None:

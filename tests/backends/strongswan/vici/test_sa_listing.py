@@ -115,12 +115,10 @@ def test_connections_are_read_with_their_children() -> None:
 
 
 @pytest.mark.parametrize(
-    ("octets", "packets", "rekey_s"),
-    [("0", "0", 3600), ("1000000", "0", None), ("0", "1000", None), ("1000000", "1000", None)],
+    ("octets", "packets", "is_limited"),
+    [("0", "0", False), ("1000000", "0", True), ("0", "1000", True), ("1000000", "1000", True)],
 )
-def test_a_child_with_any_volume_limit_has_no_rekey_time(
-    octets: str, packets: str, rekey_s: int | None
-) -> None:
+def test_volume_limits_of_a_child(octets, packets, is_limited):
     net: ViciMessage = {"rekey_time": "3600", "rekey_bytes": octets, "rekey_packets": packets}
     ((_, connection),) = connections_in({"rw": {"children": {"net": net}}})
-    assert connection.children["net"].rekey_s == rekey_s
+    assert connection.children["net"].has_volume_limit == is_limited

@@ -3,27 +3,25 @@
 from random import Random
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from gossipsa.core.failover.keys.lifetimes import Lifetimes
 from gossipsa.core.failover.keys.sa_ages import SaAges
 from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
-from gossipsa.core.model.dates import spi_of
+from gossipsa.core.model.dates import Lifetime, spi_of
 from gossipsa.core.model.effects import (
     ActivateClient,
     DiscardKey,
     ExpireChild,
     RekeyChild,
     RekeyIkeSa,
-    TerminateClient,
 )
 from gossipsa.core.model.inputs import RekeyTimesListed
-from gossipsa.core.model.lifetimes import Lifetime
+from gossipsa.core.model.lifetimes import ListedLifetime
 from gossipsa.core.model.record import TICKET_SEQUENCE
 from gossipsa.identifiers import GatewayInstance
-from gossipsa.ipsec.security_association import SaCounters
+from gossipsa.ikev2.nat_detection import NatCondition
+from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from tests.client_states import make_client_state
 from tests.core.failover.ownership.test_conflict import AllLive
 from tests.core.failover.shared import make_shared
@@ -44,13 +42,19 @@ class Owner:
         for number in range(clients):
             state = make_client_state(Random(seed + number))
             context = self.context = shared.contexts.create(number.to_bytes(16), state)
-            name, spis = state.ike_sa.connection, (spi_of(state.ike_sa), state.children[0].outbound_spi)
-            times = {(name, ""): ike, (name, state.children[0].name): child}
-            self.lifetimes.listed(RekeyTimesListed(seconds={}, lifetimes=times), now_ns=0)
+            shared.ike_daemon.configured = RekeyTimesListed({state.ike_sa.connection: ike.rekey_s})
+            if is_dated:
+                self.list(0, ike, child)
             context.evidence.taken_over(replace(context.record, **{"home": "b", **taken}), 0)
-            self.ages.imported(context, dict.fromkeys(spis, 0) if is_dated else {})
+            self.ages.imported(context)
             self.lifetimes.imported(context, now_ns=at_s * S)
             self.contexts.append(context)
+
+    def list(self, at_s, ike, child):
+        state = self.context.record.state
+        named = {spi_of(state.ike_sa): ike, state.children[0].outbound_spi: child}
+        listed = (ListedLifetime(spi, at_s * S, it.rekey_s, it.hard_s) for spi, it in named.items())
+        self.ages.listed(self.context, listed)
 
     def run(self, until_s, *, is_awake=False):
         """Return the kind and time of each effect."""
@@ -69,37 +73,23 @@ def first(seen, kind):
     return next(at_s for each, at_s in seen if each is kind)
 
 
-@given(st.integers(0, 999), st.integers(100, 20_000), st.integers(0, 80), st.integers(1, 2_000))
-def test_rekeys_fall_within_rand_time_and_precede_any_deletion_by_charon(seed, rekey_s, rand_s, margin_s):
-    lifetime = Lifetime(rekey_s, rand_s, rekey_s + margin_s)
-    seen = Owner(ike=lifetime, child=lifetime, seed=seed).run(rekey_s)
-    assert rekey_s - rand_s <= first(seen, RekeyChild) <= rekey_s
-    assert rekey_s - rand_s <= first(seen, RekeyIkeSa) <= min(rekey_s, rekey_s - rand_s + margin_s / 2)
+@pytest.mark.parametrize("edited", [Lifetime(5, 6), Lifetime(5_000, 6_000), NEVER])
+def test_sa_keeps_the_deadlines_that_it_was_negotiated_with(edited):
+    owner = Owner(ike=Lifetime(130), child=Lifetime(100, 160))
+    owner.list(10, edited, edited)
+    owner.shared.ike_daemon.configured = RekeyTimesListed({owner.context.ike_sa.connection: edited.rekey_s})
+    owner.lifetimes.settings_changed(10 * S)
+    seen = owner.run(169)
+    assert [first(seen, each) for each in (RekeyChild, RekeyIkeSa, ExpireChild)] == [100, 130, 160]
 
 
-def test_rekeys_are_spread_over_rand_time_alike_at_each_owner():
-    def times(at_s):
-        owners = (Owner(child=Lifetime(1_000, 100, 1_100), seed=seed, at_s=at_s) for seed in range(40))
-        return [first(each.run(1_000), RekeyChild) for each in owners]
-
-    assert times(10) == times(800)
-    assert min(times(10)) < 920
-    assert max(times(10)) > 980
-
-
-@pytest.mark.parametrize(
-    ("settings", "expected"),
-    [
-        ({"child": Lifetime(100, 0, 160)}, [RekeyChild, RekeyChild, RekeyChild, ExpireChild]),
-        ({"ike": Lifetime(100, 0, 160)}, [RekeyIkeSa, RekeyIkeSa, RekeyIkeSa, TerminateClient]),
-    ],
-)
-def test_sa_that_is_not_replaced_ends_at_its_hard_lifetime(settings, expected):
-    assert Owner(**settings).run(169) == list(zip(expected, (100, 120, 140, 160), strict=True))
+def test_sa_that_is_not_replaced_ends_at_its_hard_lifetime():
+    expected = [(RekeyChild, 100), (RekeyChild, 120), (RekeyChild, 140), (ExpireChild, 160)]
+    assert Owner(child=Lifetime(100, 160)).run(169) == expected
 
 
 def test_key_without_rekeys_ends_at_its_hard_lifetime():
-    assert Owner(child=Lifetime(0, 60, 60)).run(9_999) == [
+    assert Owner(child=Lifetime(0, 60)).run(9_999) == [
         (ExpireChild, 60),
         (ExpireChild, 70),
         (ExpireChild, 80),
@@ -107,17 +97,24 @@ def test_key_without_rekeys_ends_at_its_hard_lifetime():
 
 
 def test_unknown_hard_lifetime_ends_nothing():
-    seen = Owner(ike=Lifetime(100, 10), child=Lifetime(100, 10)).run(99_999)
+    seen = Owner(ike=Lifetime(100), child=Lifetime(100)).run(99_999)
     assert {kind for kind, _ in seen} == {RekeyChild, RekeyIkeSa}
 
 
+def test_timers_of_an_import_are_not_taken_for_the_negotiated_ones():
+    owner = Owner(is_dated=False)
+    owner.list(10, Lifetime(20), Lifetime(20, 30))
+    assert not owner.run(9_999)
+    assert not owner.lifetimes.key_ends(owner.context.record)
+
+
 def test_overdue_rekey_gets_its_chance_before_the_hard_lifetime_applies():
-    seen = Owner(ike=Lifetime(100, 0, 160), at_s=500).run(9_999)
-    assert (first(seen, RekeyIkeSa), first(seen, TerminateClient)) == (500, 530)
+    seen = Owner(child=Lifetime(100, 160), at_s=500).run(9_999)
+    assert [first(seen, each) for each in (DiscardKey, RekeyChild, ExpireChild)] == [500, 500, 502]
 
 
 def test_timers_wait_for_the_import_and_for_a_hung_ike_daemon():
-    owner = Owner(child=Lifetime(100, 0, 110))
+    owner = Owner(child=Lifetime(100, 110))
     owner.shared.contexts.kernel_only.update(owner.shared.replicator.clients())
     assert owner.run(200) == [(DiscardKey, 110)]
     owner.shared.contexts.kernel_only.clear()
@@ -128,7 +125,7 @@ def test_timers_wait_for_the_import_and_for_a_hung_ike_daemon():
 
 
 def test_only_a_timers_request_may_time_out():
-    owner = Owner(child=Lifetime(100, 0, 300))
+    owner = Owner(child=Lifetime(100, 300))
     owner.run(99)
     assert not owner.lifetimes.is_waiting_for(owner.context)
     owner.run(100)
@@ -136,10 +133,11 @@ def test_only_a_timers_request_may_time_out():
 
 
 def test_sas_that_the_ike_daemon_has_negotiated_are_left_to_it():
-    owner = Owner(ike=Lifetime(100, 0, 110), child=Lifetime(100, 0, 110))
+    owner = Owner(ike=Lifetime(100), child=Lifetime(100, 110))
     before = owner.context.record
     owner.shared.replicator.change(before.client, make_client_state(Random(2)))
     owner.ages.changed(owner.context, before, 20 * S)
+    owner.list(20, Lifetime(100), Lifetime(100, 110))
     assert not owner.run(129)
     assert not owner.context.record.spoiled
     assert not owner.run(130)
@@ -147,26 +145,13 @@ def test_sas_that_the_ike_daemon_has_negotiated_are_left_to_it():
     assert owner.lifetimes.next_deadline_ns() is None
 
 
-@pytest.mark.parametrize(("closes", "expected"), [(False, RekeyChild), (True, TerminateClient)])
-def test_child_sa_is_closed_after_its_inactivity(closes, expected):
-    owner = Owner(child=Lifetime(0, inactivity_s=100, closes_ike_sa=closes))
-    child = owner.context.record.state.children[0]
-    assert not owner.run(90)
-    used = SaCounters(outbound_spi=child.outbound_spi, inbound_spi=child.inbound_spi, sent=7, received=0)
-    owner.shared.replicator.update_counters(owner.context.client, (used,))
-    (kind, at_s), *_ = owner.run(205)
-    assert kind is expected
-    assert 190 <= at_s <= 200
-    assert closes or owner.effects[0].by_deletion
-
-
 @pytest.mark.parametrize(
     ("settings", "expected_s"),
     [
-        ({"ike": Lifetime(14_400, 0, 15_840)}, 70),
-        ({"ike": Lifetime(14_400, 0, 15_840), "former_owners": ("a",)}, 15),
-        ({"ike": Lifetime(14_400, 0, 15_840), "home": "a"}, 15),
-        ({"ike": Lifetime(200, 0, 220)}, 20),
+        ({"ike": Lifetime(14_400)}, 70),
+        ({"ike": Lifetime(14_400), "former_owners": ("a",)}, 15),
+        ({"ike": Lifetime(14_400), "home": "a"}, 15),
+        ({"ike": Lifetime(200)}, 20),
         ({"sequence": TICKET_SEQUENCE}, 70),
         ({}, None),
     ],
@@ -174,6 +159,15 @@ def test_child_sa_is_closed_after_its_inactivity(closes, expected):
 def test_ike_sa_of_unknown_age_gets_an_extra_rekey(settings, expected_s):
     seen = Owner(is_dated=False, **settings).run(74, is_awake=True)
     assert seen == ([(RekeyIkeSa, expected_s)] if expected_s else [])
+
+
+def test_windows_behind_nat_gets_no_extra_rekey():
+    owner = Owner(is_dated=False, ike=Lifetime(200))
+    state = owner.context.record.state
+    ike_sa = replace(state.ike_sa, extensions=1 << 6, conditions=NatCondition.CLIENT_BEHIND_NAT)
+    assert refuses_child_rekeys(ike_sa)
+    owner.shared.replicator.change(owner.context.client, replace(state, ike_sas=(ike_sa,)))
+    assert not owner.run(999, is_awake=True)
 
 
 def test_extra_rekey_waits_until_the_clients_request_is_answered():
@@ -186,7 +180,7 @@ def test_extra_rekey_waits_until_the_clients_request_is_answered():
 
 
 def test_extra_rekey_waits_for_a_sleeper_and_never_times_out():
-    owner = Owner(is_dated=False, ike=Lifetime(200, 0, 220))
+    owner = Owner(is_dated=False, ike=Lifetime(200))
     assert {kind for kind, _ in owner.run(999)} == {ActivateClient}
     owner.context.ike_window = None
     owner.context.evidence.hear(999 * S)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.backends.strongswan.files.charon_configuration import read_charon_configuration
+from gossipsa.backends.strongswan.files.configured_children import ConfiguredChildren
 from gossipsa.backends.strongswan.vici.sa_listing import ListedConnection
 from gossipsa.daemon.features.reauthentication.task import over_time_s
 
@@ -18,9 +18,11 @@ from gossipsa.daemon.features.reauthentication.task import over_time_s
         ("ipsec.conf", "conn rw\n auto=add\n margintime=3m\n", 180),
     ],
 )
-def test_over_time_comes_from_the_files(tmp_path, monkeypatch, file, text, expected_s):
+@pytest.mark.trio
+async def test_over_time_comes_from_the_files(tmp_path, monkeypatch, file, text, expected_s):
     (tmp_path / file).write_text(text)
     monkeypatch.setenv("SWANCTL_DIR", str(tmp_path))
     monkeypatch.setenv("STRONGSWAN_CONF", str(tmp_path / "strongswan.conf"))
     listed = ListedConnection(reauth_s=1_000, rekey_s=500)
-    assert over_time_s("rw", listed, read_charon_configuration()) == expected_s
+    await (configured := ConfiguredChildren()).read()
+    assert over_time_s(configured.over_times.get("rw"), listed) == expected_s
