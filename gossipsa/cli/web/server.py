@@ -20,6 +20,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import msgspec
 
+from gossipsa.cli.web.shared_answer import LateAnswerError
 from gossipsa.cli.web.watch import MeshWatch
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.identifiers import Endpoint
@@ -187,7 +188,8 @@ class _Handler(BaseHTTPRequestHandler):
             status, kind, body = error.status, _TEXT, f"{error}\n".encode()
             self.close_connection = True
         except GossipsaError as error:
-            status, kind = HTTPStatus.SERVICE_UNAVAILABLE, _JSON
+            is_late = isinstance(error, LateAnswerError)
+            status, kind = HTTPStatus.GATEWAY_TIMEOUT if is_late else HTTPStatus.SERVICE_UNAVAILABLE, _JSON
             body = msgspec.json.encode({"error": str(error)})
         self.send_response(status)
         headers = {**_HEADERS, "Content-Type": kind, "Content-Length": str(len(body))}

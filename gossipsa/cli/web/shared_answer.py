@@ -5,11 +5,15 @@ import time
 from collections.abc import Callable
 from concurrent.futures import Future, wait
 
-from gossipsa.daemon.admin.admin_client import DaemonUnreachableError
+from gossipsa.errors import GossipsaError
 
 PATIENCE_S = 4.0
 """Longer than the daemon waits for a silent gateway, and shorter than a browser waits for the server."""
-_REST_S = 1.0
+_REST_S_MAX = 3.0
+
+
+class LateAnswerError(GossipsaError):
+    """The query is still running."""
 
 
 class SharedAnswer[T]:
@@ -33,9 +37,9 @@ class SharedAnswer[T]:
                 threading.Thread(target=self._ask, args=(self._answer,), daemon=True).start()
             answer, begun_s = self._answer, self._begun_s
         if not wait([answer], max(0.0, begun_s + PATIENCE_S - time.monotonic())).done:
-            raise DaemonUnreachableError(
-                f"the daemon has not answered within {PATIENCE_S:g} s",
-                "It may be overloaded or suspended: see `journalctl -u gossipsa`",
+            raise LateAnswerError(
+                f"the daemon has not answered within {PATIENCE_S:g} s. It may be overloaded or suspended: "
+                "see `journalctl -u gossipsa`"
             )
         return answer.result()
 
@@ -47,6 +51,7 @@ class SharedAnswer[T]:
             answer.set_exception(error)
         else:
             ended_s = time.monotonic()
-            rest_s = min(_REST_S, ended_s - self._begun_s)
+            # A slow daemon gets a rest, in which the browsers that have stopped waiting fetch this answer.
+            rest_s = min(_REST_S_MAX, (ended_s - self._begun_s) / 2)
             self._due_s = max(self._begun_s + self._interval_s(), ended_s + rest_s)
             answer.set_result(found)

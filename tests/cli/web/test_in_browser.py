@@ -75,7 +75,8 @@ def test_everything_has_a_name_and_fits(width: int) -> None:
         assert "192.0.2.100" in page.until(_TEXT, ".card[data-key=amsterdam] .addresses")
         rows = "[...document.querySelectorAll('#events tr')].map((each) => each.lastChild.textContent)"
         page.until(f"{rows}.length === 4")
-        assert page.run(f"return {rows}") == ["", *["amsterdam, brussels, copenhagen, dublin"] * 3]
+        survivors = "amsterdam, brussels, copenhagen, dublin"
+        assert page.run(f"return {rows}") == [survivors, survivors, "", survivors]
         page.until("!document.querySelector('#film').hidden")
         unnamed = """return [...document.querySelectorAll('button, input, select, [tabindex="0"]')]
             .filter((each) => !(each.labels?.length || each.textContent.trim() || each.ariaLabel))

@@ -131,7 +131,7 @@ def test_daemon_that_hangs_does_not_hang_the_server(monkeypatch) -> None:
     with served(hang) as server:
         status, text, _ = ask(server, f"/{KEY}/outlook")
         resumed.set()
-    assert (status, "the daemon has not answered" in text) == (503, True)
+    assert (status, "the daemon has not answered" in text) == (504, True)
 
 
 def test_url_without_its_final_slash_leads_to_the_page() -> None:

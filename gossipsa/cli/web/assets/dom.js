@@ -62,7 +62,7 @@ export async function get(path, patienceMs = 15000) {
   clockAheadMs = Date.parse(response.headers.get("Date")) - Date.now() || 0;
   if (response.headers.get("Content-Type") !== "application/json") throw new Error(await response.text());
   const answer = await response.json();
-  if (!response.ok) throw Object.assign(new Error(answer.error), { isAnswered: true });
+  if (!response.ok) throw Object.assign(new Error(answer.error), { status: response.status });
   return answer;
 }
 

@@ -102,9 +102,11 @@ function showNoAnswer() {
   const say = (state, title, cause, remedy) => showHealth(state, title, [["problem", cause, remedy, "critical"]]);
   if (failure === null) {
     say("unknown", "Unknown: the page's server has not answered yet", "The data below is out of date.", "");
-  } else if (!failure.isAnswered) {
+  } else if (!failure.status) {
     say("unknown", "Unknown: no connection to the page's server", "The data below is out of date.",
       actions ? "Check that the playground is still running." : "Check that `gossipsa page` and your SSH tunnel are still running.");
+  } else if (failure.status === 504) {
+    say("unknown", "Unknown: gossipsa is slow to answer", failure.message, "The data below is out of date.");
   } else if (actions) {
     say("critical", "Critical: no gateway answers", failure.message, "");
   } else {
