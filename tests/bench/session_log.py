@@ -85,11 +85,15 @@ async def _ask(files: GatewayFiles, file: Path, table: Table) -> None:
         "the latest": {},
         "a user": {"user": "first.last7"},
         "a virtual IP on one day": {"virtual_ip": "10.99.0.7", **day},
-        "the user with a tenth of all sessions": {"about": "first.last0"},
+        "the busy user": {"about": "first.last0"},
         "the only connection": {"connection": "staff"},
         "one day": day,
+        "the busy user, in the last week": {"user": "first.last0", "since": time.time() - 7 * _DAY_S},
+        "a user on that connection": {"user": "first.last7", "connection": "staff"},
         "the last minute, without a match": {"since": time.time() - 60},
         "current sessions, without a match": {"current": True},
+        "current sessions of that connection": {"current": True, "connection": "staff"},
+        "a client ID, without a match": {"about": "0123456789ab"},
         "the latest 10,000": {"limit": 10_000},
     }
     turns = _Turns()

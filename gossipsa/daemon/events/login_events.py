@@ -14,7 +14,7 @@ _WAIT_S = 0.25
 
 
 class LoginEvents:
-    """Passes all events on to `write`, and those of one client in their order."""
+    """Passes all events on to `write`. A session's end never overtakes its beginning."""
 
     def __init__(self, write: Callable[[Report], None]) -> None:
         self._write = write
@@ -22,9 +22,9 @@ class LoginEvents:
         self._waiting = trio.lowlevel.ParkingLot()
 
     def report(self, report: Report) -> None:
-        if report.client is not None:
+        if report.client is not None and report.session is not None:
             self._release(report.client)
-            if report.event == "client-connected" and report.session and not report.session.login.virtual_ips:
+            if report.event == "client-connected" and not report.session.login.virtual_ips:
                 self._held[report.client] = report
                 self._waiting.unpark_all()
                 return

@@ -21,12 +21,14 @@ CONNECTED = Report(event="client-connected", client=WHOLE.client, session=Sessio
 def test_event_waits_for_the_virtual_ip():
     events = LoginEvents((written := []).append)
     events.report(CONNECTED)
+    events.report(Report(event="handover-failed", client=WHOLE.client))
+    del written[0]
     events.follow(OwnedClientChanged(WHOLE.client, EARLY, WHOLE, OwnershipCause.UPDATED))
     assert [each.session.login.virtual_ips for each in written] == [WHOLE.virtual_addresses] != [()]
 
 
-def test_events_of_a_client_keep_their_order():
-    events, gone = LoginEvents((written := []).append), Report(event="client-gone", client=WHOLE.client)
+def test_end_does_not_overtake_the_login():
+    events, gone = LoginEvents((written := []).append), replace(CONNECTED, event="client-gone")
     events.report(CONNECTED)
     events.report(gone)
     assert written == [CONNECTED, gone]

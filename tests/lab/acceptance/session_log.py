@@ -41,7 +41,7 @@ class SessionLog(Stops):
         self._type(survivor, f"gossipsa disconnect {before[ended.address]['client']}")
         leaving.disconnect()
         time.sleep(0.5)
-        self._findings["journal"] = [line for _, line in owner.logged("identity=")]
+        self._findings["journal"] = [line for _, line in owner.logged("event=client-") if "identity=" in line]
         owner.cut_power()
         time.sleep(5)
         self._note("after the cut", survivor)

@@ -24,6 +24,9 @@ BYTES_MAX = 512 << 20
 _FORMAT = 1
 _EXPIRED_AT_ONCE = 1_000
 _ENTRY_DECODER = Decoder[Entry](Entry)
+_MANY = 20_000
+_OF_NAME = "SELECT id FROM names WHERE name = ? AND id < ?"
+_IN_SPAN = "SELECT id FROM sessions INDEXED BY by_end WHERE until_ms >= ? AND id < ?"
 _SCHEMA = f"""
 PRAGMA auto_vacuum = FULL;
 BEGIN;
@@ -109,19 +112,10 @@ class Database:
 
     def find(self, find: Find) -> tuple[int, list[tuple[int, ClientId]]]:
         """Return when the log begins, and the row and client IDs of the sessions that match, latest first."""
-        # The plus sign keeps SQLite from using `by_end`, after which it would have to sort.
-        sql = "SELECT id, client FROM sessions WHERE id < ? AND +until_ms >= ?"
-        values: list[object] = [find.below, find.since_ms]
-        for index, names in enumerate(find.names):
-            ids = f"SELECT id FROM names WHERE name IN ({', '.join('?' * len(names))})"
-            values += names
-            if find.client and not index:
-                ids += " UNION ALL SELECT id FROM sessions WHERE client BETWEEN ? AND ?"
-                values += (find.client, find.client.ljust(CLIENT_ID_BYTES, b"\xff"))
-            sql += f" AND id IN ({ids})"
         with self._connection() as db:
             (begins_ms,) = db.execute("SELECT begins_ms FROM log").fetchone()
-            return begins_ms, db.execute(f"{sql} ORDER BY id DESC LIMIT ?", (*values, find.count)).fetchall()
+            rows = {row for sql, values in _queries(db, find) for row in db.execute(sql, values)}
+        return begins_ms, sorted(rows, reverse=True)[: find.count]
 
     def fetch(self, clients: Iterable[ClientId]) -> list[Entry]:
         """Return the entries of those clients that the log has."""
@@ -138,7 +132,7 @@ class Database:
                 if may_create:
                     self._file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
                     # SQLite gives the journal the same mode.
-                    self._file.touch()
+                    self._file.touch(mode=0o600)
                     self._file.chmod(0o600)
                 with (
                     closing(sqlite3.connect(f"{self._file.absolute().as_uri()}?mode=rw", uri=True)) as db,
@@ -160,6 +154,34 @@ class Database:
                 raise SessionLogError(f"{self._file} is damaged, and was moved to {self._damaged}") from None
         except OSError as error:
             raise SessionLogError(f"{self._file}: {error.strerror}") from None
+
+
+def _queries(db: sqlite3.Connection, find: Find) -> Iterator[tuple[str, tuple[object, ...]]]:
+    """Yield a query for each hash of the first list. It reads the index backwards until it has enough."""
+    span, first = (find.since_ms, find.below), find.names[0] if find.names else ()
+    # The plus sign keeps SQLite from using `by_end`, after which it would have to sort.
+    conditions, values = ["+until_ms >= ?", "id < ?"], list(span)
+    for names in find.names[1:]:
+        marks = ", ".join("?" * len(names))
+        conditions.append(f"EXISTS (SELECT 1 FROM names AS n WHERE n.name IN ({marks}) AND n.id = s.id)")
+        values += names
+    # If few sessions are in the span, a common name would lead through most of the table.
+    is_common = not first or any(_has_many(db, _OF_NAME, (name, find.below)) for name in first)
+    if is_common and find.since_ms and not _has_many(db, _IN_SPAN, span):
+        conditions.append(f"id IN ({_IN_SPAN})")
+        values += span
+    select, rest = "SELECT id, client FROM", f"{' AND '.join(conditions)} ORDER BY id DESC LIMIT {find.count}"
+    if not first:
+        yield f"{select} sessions AS s WHERE {rest}", tuple(values)
+    for name in first:
+        yield f"{select} names CROSS JOIN sessions AS s USING (id) WHERE name = ? AND {rest}", (name, *values)
+    if find.client:
+        clients = find.client, find.client.ljust(CLIENT_ID_BYTES, b"\xff")
+        yield f"{select} sessions AS s WHERE client BETWEEN ? AND ? AND {rest}", (*clients, *values)
+
+
+def _has_many(db: sqlite3.Connection, sql: str, values: tuple[int, int]) -> bool:
+    return db.execute(f"{sql} LIMIT 1 OFFSET {_MANY}", values).fetchone() is not None
 
 
 def _store(db: sqlite3.Connection, change: Change) -> None:
