@@ -21,6 +21,7 @@ charon: 1,000 and 10,000 IKE_SAs put into a stock charon, found again, and taken
 mesh: gossipsa's mesh, against Serf's (Debian's package `serf`). Needs iproute2 and iptables.
 state: the state of many clients, against plain MessagePack and PyNaCl in one process.
 takeover: very many clients of a dead gateway, against the same cryptography in one loop.
+sessions: queries of a session log with a million sessions.
 asking: every command, the metrics, the page and the API, with 10,000 clients against 10.
 connections: replicating and writing connection tracking entries. Needs root and nftables.
 netlink: gossipsa's own netlink encoders and decoders, against pyroute2's.
@@ -58,6 +59,7 @@ from tests.bench.mesh.plan import QUICK, Plan
 from tests.bench.mesh.table import mesh_table
 from tests.bench.move_table import move_table
 from tests.bench.netlink import netlink_table
+from tests.bench.session_log import sessions_table
 from tests.bench.state import measure as state
 from tests.bench.state.measure import RECORDS, RECORDS_MIN
 from tests.bench.state.table import state_table
@@ -191,6 +193,10 @@ def _takeover(options: argparse.Namespace) -> Iterator[Table]:
         raise takeover.BenchError(f"{lost} clients were not served after their move")
 
 
+def _sessions(options: argparse.Namespace) -> Iterator[Table]:
+    yield sessions_table()
+
+
 def _asking(options: argparse.Namespace) -> Iterator[Table]:
     yield asking_table(only=options.only)
 
@@ -228,6 +234,7 @@ _TABLES: dict[str, Callable[[argparse.Namespace], Iterator[Table]]] = {
     "state": _state,
     "takeover": _takeover,
     "asking": _asking,
+    "sessions": _sessions,
     "connections": _connections,
     "netlink": _netlink,
     "sim": _simulator,

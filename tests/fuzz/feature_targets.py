@@ -1,4 +1,4 @@
-"""What the features history, drift and leases read from other gateways and disks, and the restart store."""
+"""What the features read from other gateways and disks, and the restart store."""
 
 import zlib
 from collections.abc import Iterator
@@ -13,16 +13,37 @@ from gossipsa.daemon.features.leases.exchange import decode_share, encode_share
 from gossipsa.daemon.features.leases.ledger import Range
 from gossipsa.daemon.features.leases.ledger_file import decode_ledgers
 from gossipsa.daemon.features.leases.share import Share, Tenant
+from gossipsa.daemon.features.sessions import messages
+from gossipsa.daemon.features.sessions.entries import merge
+from gossipsa.daemon.features.sessions.names import names_of
+from gossipsa.daemon.features.sessions.search import describe
 from gossipsa.daemon.state.restart_store import RecordBlocks, UnusableStoreError
 from gossipsa.errors import PeerError
 from gossipsa.ipsec.security_association import Identity
+from gossipsa.wire.codec import encode
 from tests.core.failover.one_gateway import record_of
+from tests.daemon.features.sessions.test_entries import A1, given_up, served
 from tests.fuzz.target import Syntax, Target, name_of
 
 _BYTES_MAX = 4096
 
 
+def _use_sessions(data: bytes) -> None:
+    for entry, standing in messages.ANSWER_DECODER.decode(data).entries:
+        names_of(entry)
+        describe(merge(served(A1, 1), entry), standing)
+
+
 def targets() -> Iterator[Target]:
+    entries = ((merge(served(A1, 1), given_up(2)), messages.Standing.NOTHING),)
+    yield Target(
+        name="sessions-answer",
+        run=_use_sessions,
+        refuses=(PeerError,),
+        seeds=(encode(messages.Answer("", 1, ((2, bytes(16)),), entries)),),
+        input_bytes_max=_BYTES_MAX,
+        covers=(),
+    )
     yield Target(
         name="history-accounts",
         run=lambda data: list(ledger.decode(data)),

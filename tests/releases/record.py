@@ -23,9 +23,11 @@ from gossipsa.cli import main
 from gossipsa.cli.setup.backup import Backup
 from gossipsa.cli.setup.plan.plan import FilePlan
 from gossipsa.cli.setup.pools import store_shared_pools
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.ends import EndKind, SessionEnd
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.sent_request import SentRequest
+from gossipsa.core.model.session_facts import Login
 from gossipsa.daemon.features.ends.end_file import EndFile
 from gossipsa.daemon.features.guards.formats import encode_saved
 from gossipsa.daemon.features.guards.network_guards import STATE_FILE
@@ -37,6 +39,8 @@ from gossipsa.daemon.features.leases.ledger_file import LedgerFile
 from gossipsa.daemon.features.radius.packet import StatusType
 from gossipsa.daemon.features.radius.session import Request, Session
 from gossipsa.daemon.features.radius.session_file import SavedSa, SavedSession, SavedState, write_state
+from gossipsa.daemon.features.sessions.database import Change, Database
+from gossipsa.daemon.features.sessions.entries import End, Entry, Leg
 from gossipsa.daemon.state import state_files
 from gossipsa.identifiers import Endpoint, Epoch, GatewayInstance
 from gossipsa.ipsec.security_association import Identity, IkeSpis
@@ -63,6 +67,7 @@ def write_files(directory):
     _write_lists(state, directory)
     _write_leases(state, directory)
     _write_features(state)
+    _write_session_log(state)
     _write_setup_records(directory)
 
 
@@ -136,6 +141,19 @@ def _write_features(state):
     last = Ownership(client=bytes(16), owner="a", epoch=Epoch(3, b"b" * 16), last_confirmed=last_confirmed)
     ends = [SessionEnd(bytes([it]) * 16, it, None if it is EndKind.ORDERED else last) for it in EndKind]
     EndFile(state, report=print)._write(ends, replaces=True)
+
+
+def _write_session_log(state):
+    login = Login(
+        Identity(2, b"laptop"), Identity(3, b"carol@example.org"), "staff", (ip_address("10.99.0.7"),)
+    )
+    first, second = Epoch(1, b"a" * 16), Epoch(2, b"b" * 16)
+    legs = Leg(first, 1, 1_000, "a", _ADDRESS), Leg(second, 3, 2_000, "b", ip_address("2001:db8::1"))
+    entry = Entry(bytes(16), login, legs, 900, 3_000, (End(second, EndReason.TIMEOUT, 4_000, True, True),))
+    held = Entry(b"h" * 16, login, legs[:1], is_duplicate=True)
+    database = Database(state)
+    database.begin(now_ms=500)
+    database.write([Change(entry, 4_000, None), Change(held, 1_000, first.boot)], {first.boot: 5_000})
 
 
 def _write_setup_records(directory):

@@ -15,6 +15,7 @@ from gossipsa.cli.setup.pools import stored_shared_pools
 from gossipsa.core.model.ends import EndKind, SessionEnd
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.sent_request import SentRequest
+from gossipsa.daemon.admin.session_list import SessionSearch
 from gossipsa.daemon.features.ends.end_file import EndFile
 from gossipsa.daemon.features.guards.network_guards import STATE_FILE, load_state
 from gossipsa.daemon.features.history import ledger as history
@@ -23,6 +24,10 @@ from gossipsa.daemon.features.leases.gate import Gate
 from gossipsa.daemon.features.leases.ledger import Ledger, Range, between
 from gossipsa.daemon.features.leases.ledger_file import LedgerFile
 from gossipsa.daemon.features.radius.session_file import read_state
+from gossipsa.daemon.features.sessions.database import Database
+from gossipsa.daemon.features.sessions.messages import Find, Standing
+from gossipsa.daemon.features.sessions.names import wanted_names
+from gossipsa.daemon.features.sessions.search import describe
 from gossipsa.daemon.state import state_files
 from gossipsa.identifiers import Endpoint, Epoch, GatewayInstance
 from gossipsa.ipsec.security_association import Identity, IkeSpis
@@ -202,6 +207,27 @@ def test_ended_sessions_and_moved_sites_open(stored):
 def test_stopped_gateways_open(stored):
     (identity,) = read_identities(stored / "trust.renewed")
     assert state_files.read_stopped(stored / "state") == (("192.0.2.1:7946", identity),)
+
+
+@since("0.9.0")
+def test_session_log_opens_and_its_index_finds_each_name(stored):
+    database = Database(stored / "state")
+    database.begin(now_ms=6_000)
+    search = SessionSearch(
+        about="laptop", user="carol", virtual_ip="10.99.0.7", remote="2001:db8::1", connection="staff"
+    )
+    find = Find(below=1 << 61, since_ms=4_000, count=9, names=tuple(wanted_names(search).values()))
+    assert database.find(find) == (500, [(900 << 17, bytes(16))])
+    entry, held = database.fetch([bytes(16), b"h" * 16])
+    session = describe(entry, Standing.NOTHING)
+    assert (session.identity, session.start, session.end, session.reason) == (
+        "carol@example.org",
+        0.9,
+        4,
+        "timeout",
+    )
+    assert [(each.time, each.gateway) for each in session.legs] == [(1, "a"), (2, "b")]
+    assert (entry.seen_ms, entry.end.is_own, held.seen_ms, held.is_duplicate) == (3_000, True, 5_000, True)
 
 
 @pytest.mark.parametrize(

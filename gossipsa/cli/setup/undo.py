@@ -40,6 +40,7 @@ _MESH_STATE = (
     state_files.STOPPED_FILE,
     *(state_files.PINNED_FILE, state_files.IDENTITIES_FILE, state_files.DRAINED_FILE, STATE_FILE),
     *(gate.FILE_NAME, ledger_file.FILE_NAME, state_files.ENDED_FILE, state_files.SITES_FILE),
+    *state_files.SESSION_FILES,
 )
 _CLEANING_S = 10.0
 _KEEPALIVED_WAITS = (
@@ -145,6 +146,7 @@ class Undo:
             yield f"Move clients and addresses to {', '.join(self._others)}, and leave the mesh."
         if ours:
             yield f"Stop and disable gossipsa, delete its mesh keys, and move {self._config} to the backup."
+            yield "Delete this gateway's session log."
         yield from self._files.describe()
         if self._restarts:
             yield f"Restart charon. {'' if self._others else restart_cost(self._survey) or ''}".strip()

@@ -45,7 +45,9 @@ class AskGateway(Value, frozen=True, tag=80):
     """For the topic `verify`, whose numbers start at 2^63: a request of a failover drill, which may contain
     the key of a synthetic client. It and its answer are MessagePack, as in
     `daemon/features/drills/messages.py`. For `history`, a notice with the number 0: accounts of failovers as
-    JSON lines, as in `daemon/features/history/entries.py`."""
+    JSON lines, as in `daemon/features/history/entries.py`. For `session-log`, whose numbers start at
+    6 * 2^56: a question about the session log. It and its answer are MessagePack, as in
+    `daemon/features/sessions/messages.py`."""
 
 
 class AnswerGateway(Value, frozen=True, tag=81):

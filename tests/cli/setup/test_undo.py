@@ -5,6 +5,7 @@ import shutil
 import pytest
 
 from gossipsa.cli.commands import EXIT_CONFIGURATION
+from gossipsa.daemon.features.sessions.database import Database
 from tests.cli.setup.test_gateway import FILE, FIRST, SWANCTL, _host, files, pytestmark, run
 
 __all__ = ["_host", "pytestmark"]
@@ -78,3 +79,13 @@ def test_a_later_setup_names_the_notify_programs_that_the_undo_removed(gateway):
     gateway.config.write_text(f'{gateway.config.read_text()}\n[[notify]]\ncommand = ["/bin/true"]\n')
     run(gateway, UNDO)
     assert "copy [[notify]] from" in run(gateway, FIRST)
+
+
+def test_session_log_is_deleted_after_a_notice(gateway):
+    gateway.write(FILE, SWANCTL)
+    run(gateway, WITH_POOL)
+    state = gateway.configuration.state_directory
+    Database(state).begin(now_ms=0)
+    (state / "sessions.db.damaged").touch()
+    assert "Delete this gateway's session log" in run(gateway, UNDO)
+    assert not list(state.glob("sessions*"))

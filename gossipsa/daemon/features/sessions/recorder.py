@@ -80,7 +80,9 @@ class Recorder:
         """Handle an event about a copy that this run has dropped, because its client will not use it."""
         reason = EndReason.NOT_TAKEN_OVER if report.event == "client-given-up" else report.reason
         if report.client and reason is not None and (dropped := self._dropped.get(report.client)):
-            self._add(Entry(report.client, ends=(self._end(*dropped, reason, is_prompt=False),)))
+            owner, epoch = dropped
+            is_prompt = reason is EndReason.REPLACED and self._runs(owner, epoch.boot)
+            self._add(Entry(report.client, ends=(self._end(owner, epoch, reason, is_prompt=is_prompt),)))
 
     def copy_changed(self, client: ClientId, record: ClientRecord | None) -> None:
         if record is not None:
