@@ -2,7 +2,8 @@
 
 It is a System V segment. A file in /run can be swapped, and so can a memfd while no process has mapped it.
 The segment has no key, so no other user can create it first, and daemons on one host cannot collide. A file
-names it by its ID and creation time, because IDs are reused.
+names it by its ID and creation time, because IDs are reused. If that file is lost, the segment's first bytes
+identify it.
 """
 
 import ctypes
@@ -16,8 +17,8 @@ from pathlib import Path
 from gossipsa.config_files.input_files import file_bytes
 from gossipsa.key_files import replace_file
 
-SIZE_BYTES = 1 << 28
-"""Enough for 200,000 records. Only the pages that were written take memory."""
+SIZE_BYTES = 268_451_000
+"""Enough for 200,000 records; only written pages take memory. The package's `postrm` looks for this size."""
 
 # include/uapi/linux/ipc.h, include/uapi/linux/shm.h
 _IPC_PRIVATE = _IPC_RMID = 0
@@ -32,18 +33,19 @@ _libc.shmat.restype = ctypes.c_ssize_t
 
 
 class LockedMemory:
-    """Maps the segment that a file names, or a new one, which is full of zeros.
+    """Maps the segment that a file names, or an unused one that starts with `label`, or a new one of zeros.
 
     Raises:
         OSError: this process lacks the rights, or cannot write the file.
     """
 
-    def __init__(self, file: Path) -> None:
+    def __init__(self, file: Path, *, label: bytes) -> None:
         if os.geteuid() != 0:
             raise PermissionError(errno.EPERM, "gossipsa does not run as root")
         segment = _named_in(file)
         if segment is None:
-            segment = _create(file)
+            segment = _name(file, label)
+        self._segment, self._file = segment, file
         self._address = ctypes.c_void_p(_checked(_libc.shmat(segment, None, 0)))
         self.data = memoryview((ctypes.c_char * SIZE_BYTES).from_address(self._address.value or 0)).cast("B")
         _libc.madvise(self._address, ctypes.c_size_t(SIZE_BYTES), mmap.MADV_DONTDUMP)
@@ -53,6 +55,12 @@ class LockedMemory:
         self.data.release()
         _libc.shmdt(self._address)
 
+    def delete(self) -> None:
+        """Delete the file, and the segment as soon as it is closed."""
+        _libc.shmctl(self._segment, _IPC_RMID, None)
+        with suppress(OSError):
+            self._file.unlink()
+
 
 def delete_memory(file: Path) -> None:
     """Delete a file and the segment that it names, if they exist. Raises OSError."""
@@ -61,8 +69,11 @@ def delete_memory(file: Path) -> None:
     file.unlink(missing_ok=True)
 
 
-def _create(file: Path) -> int:
-    segment = _checked(_libc.shmget(_IPC_PRIVATE, ctypes.c_size_t(SIZE_BYTES), _MODE | _SHM_NORESERVE))
+def _name(file: Path, label: bytes) -> int:
+    """Find or create a segment that no file names, and write its file."""
+    segment = next((each for each, _ in _names(is_unused=True) if _starts_with(each, label)), None)
+    if segment is None:
+        segment = _checked(_libc.shmget(_IPC_PRIVATE, ctypes.c_size_t(SIZE_BYTES), _MODE | _SHM_NORESERVE))
     try:
         _checked(_libc.shmctl(segment, _SHM_LOCK, None))
         replace_file(file, dict(_names()).get(segment, b""), mode=_MODE)
@@ -72,6 +83,14 @@ def _create(file: Path) -> int:
     return segment
 
 
+def _starts_with(segment: int, label: bytes) -> bool:
+    if (address := _libc.shmat(segment, None, 0)) == -1:
+        return False
+    start = ctypes.string_at(address, len(label))
+    _libc.shmdt(ctypes.c_void_p(address))
+    return start == label
+
+
 def _named_in(file: Path) -> int | None:
     with suppress(OSError):
         wanted = file_bytes(file, _NAME_BYTES_MAX)
@@ -79,13 +98,13 @@ def _named_in(file: Path) -> int | None:
     return None
 
 
-def _names() -> Iterator[tuple[int, bytes]]:
-    """Yield the ID and name of each segment that root has created in the way of `_create`."""
+def _names(*, is_unused: bool = False) -> Iterator[tuple[int, bytes]]:
+    """Yield the ID and name of each segment that root has created in the way of `_name`."""
     heading, *rows = (line.split() for line in _SEGMENTS.read_text().splitlines())
     for row in (dict(zip(heading, each, strict=True)) for each in rows):
         # The mode includes SHM_LOCKED.
         found = [row[each] for each in ("key", "perms", "size", "uid", "cuid")]
-        if found == ["0", "2600", str(SIZE_BYTES), "0", "0"]:
+        if found == ["0", "2600", str(SIZE_BYTES), "0", "0"] and not (is_unused and int(row["nattch"])):
             yield int(row["shmid"]), f"{row['shmid']} {row['ctime']}\n".encode()
 
 

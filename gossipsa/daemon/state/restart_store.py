@@ -39,16 +39,20 @@ class UnusableStoreError(Exception):
     """The memory is damaged or foreign, or may have made the daemon crash."""
 
 
+def _label_of(owner: str) -> int:
+    return zlib.crc32(f"{_FORMAT} {owner}".encode())
+
+
 class RecordBlocks:
     """Reads and writes records in a piece of memory.
 
     Args:
-        owner: names the gateway and its mesh.
+        owner: identifies the gateway and its mesh.
     """
 
     def __init__(self, data: memoryview, *, owner: str) -> None:
         self._data, self._words = data, data.cast("I")
-        self._label = zlib.crc32(f"{_FORMAT} {owner}".encode())
+        self._label = _label_of(owner)
         self._end = _FIRST_BLOCK
         self._blocks: dict[ClientId, _Block] = {}
         self._free: defaultdict[int, list[int]] = defaultdict(list)
@@ -194,6 +198,8 @@ class RestartStore:
 
     def wipe(self) -> None:
         """Delete the store, and keep nothing from now on."""
+        if self._memory is not None:
+            self._memory.delete()
         self._unmap()
         try:
             delete_memory(self._file)
@@ -211,7 +217,7 @@ class RestartStore:
         self._unmap()
 
     def _read(self, owner: str) -> tuple[ClientRecord, ...]:
-        self._memory = LockedMemory(self._file)
+        self._memory = LockedMemory(self._file, label=_label_of(owner).to_bytes(_WORD_BYTES, "little"))
         blocks = self._blocks = RecordBlocks(self._memory.data, owner=owner)
         if blocks.crashes >= _CRASHES_MAX:
             raise UnusableStoreError("it is damaged, or gossipsa has crashed twice after reading it")

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from gossipsa.core.model.effects import RememberRecords
 from gossipsa.daemon.state import restart_store
-from gossipsa.daemon.state.locked_memory import LockedMemory, delete_memory
+from gossipsa.daemon.state.locked_memory import SIZE_BYTES, LockedMemory, delete_memory
 from gossipsa.daemon.state.restart_store import RecordBlocks, RestartStore, UnusableStoreError, store_file
 from gossipsa.wire.codec import encode
 from tests.core.failover.recovery.test_adoption import BEFORE
@@ -81,7 +81,7 @@ def test_full_store_keeps_no_outdated_version():
 def socket(tmp_path):
     path = tmp_path / "admin.sock"
     try:
-        LockedMemory(store_file(path)).close()
+        LockedMemory(store_file(path), label=b"none").close()
     except OSError as error:
         pytest.skip(f"no lockable shared memory: {error}")
     yield path
@@ -89,10 +89,10 @@ def socket(tmp_path):
         delete_memory(file)
 
 
-def run(socket, *records, owner="a", error=None):
+def run(socket, *records, owner="", error=None):
     """Start and end an instance, and return what it has inherited."""
     with contextlib.suppress(RuntimeError), (store := RestartStore(socket)):
-        inherited = store.open(owner=owner)
+        inherited = store.open(owner=owner or str(socket))
         store.keep(RememberRecords(records=records))
         if error:
             raise error
@@ -102,7 +102,7 @@ def run(socket, *records, owner="a", error=None):
 def run_and_kill(socket):
     script = (
         "import os, pathlib, sys; from gossipsa.daemon.state.restart_store import RestartStore;"
-        "print(len(RestartStore(pathlib.Path(sys.argv[1])).open(owner='a')), flush=True);"
+        "print(len(RestartStore(pathlib.Path(sys.argv[1])).open(owner=sys.argv[1])), flush=True);"
         "os.kill(os.getpid(), 9)"
     )
     done = subprocess.run([sys.executable, "-c", script, socket], capture_output=True, check=False)
@@ -135,8 +135,8 @@ def test_memory_is_locked_and_only_for_root(socket):
 def test_segment_of_another_user_gets_no_keys(socket):
     os.seteuid(NOBODY)
     try:
-        assert RestartStore(socket).open(owner="a") == ()
-        made = subprocess.run(["ipcmk", "-M", str(1 << 28), "-p", "600"], capture_output=True, check=True)
+        assert RestartStore(socket).open(owner=str(socket)) == ()
+        made = subprocess.run(["ipcmk", "-M", str(SIZE_BYTES), "-p", "600"], capture_output=True, check=True)
     finally:
         os.seteuid(0)
     theirs = made.stdout.split()[-1].decode()
@@ -148,6 +148,23 @@ def test_segment_of_another_user_gets_no_keys(socket):
         assert listed(theirs)[11] == "0", "it was attached"
     finally:
         subprocess.run(["ipcrm", "-m", theirs], check=True)
+
+
+def test_store_whose_file_is_lost_is_found_and_can_be_wiped(socket):
+    run(socket, ONE)
+    segment = segment_of(socket)
+    store_file(socket).unlink()
+    with (store := RestartStore(socket)):
+        assert store.open(owner=str(socket)) == (ONE,)
+        store_file(socket).unlink()
+        store.wipe()
+    assert listed(segment) is None
+
+
+def test_package_looks_for_a_segment_of_this_size():
+    assert (
+        f"$4 == {SIZE_BYTES} " in (Path(__file__).parents[3] / "packaging/debian/control/postrm").read_text()
+    )
 
 
 def test_foreign_store_is_replaced(socket, caplog):
@@ -173,7 +190,7 @@ async def test_kill_counts_only_soon_after_the_start(socket, autojump_clock):
     run(socket, ONE)
     for _ in range(3):
         store = RestartStore(socket)
-        assert store.open(owner="a") == (ONE,)
+        assert store.open(owner=str(socket)) == (ONE,)
         started_s = trio.current_time()
         await store.end_probation()
         assert trio.current_time() - started_s == restart_store.PROBATION_S
@@ -183,7 +200,7 @@ async def test_kill_counts_only_soon_after_the_start(socket, autojump_clock):
 def test_wiped_or_empty_store_leaves_nothing(socket, is_wiped):
     segment = segment_of(socket)
     with (store := RestartStore(socket)):
-        store.open(owner="a")
+        store.open(owner=str(socket))
         store.keep(RememberRecords(records=(ONE,)))
         if is_wiped:
             store.wipe()
@@ -201,4 +218,4 @@ def test_store_holds_50_000_clients(socket):
     records = [replace(ONE, client=client_of(number)) for number in range(50_000)]
     run(socket, *records)
     with (store := RestartStore(socket)):
-        assert list(store.open(owner="a")) == records
+        assert list(store.open(owner=str(socket))) == records

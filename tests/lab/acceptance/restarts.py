@@ -27,7 +27,7 @@ _SETTLING_S = 12
 _FILE = "/run/gossipsa/admin.sock.records"
 _DAMAGE = (
     "gossipsa-python -c 'import pathlib, gossipsa.daemon.state.locked_memory as m;"
-    f' data = m.LockedMemory(pathlib.Path("{_FILE}")).data; data[100:9000] = bytes(8900)\''
+    f' data = m.LockedMemory(pathlib.Path("{_FILE}"), label=b"none").data; data[100:9000] = bytes(8900)\''
 )
 
 
