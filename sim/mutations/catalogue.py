@@ -193,7 +193,7 @@ MUTATIONS = (
     Mutation(
         name="inherited_block_lifted",
         summary="a restarted gossipsa unblocks an older release's SAs whose numbers were never set",
-        where="g2 c1; 0 interrupt any restore 8 kill +200; 100 charon g1 +100; 300 hang g1 +2000",
+        where="g2 c1; 0 nostore; 0 interrupt any restore 8 kill +200; 100 charon g1 +100; 300 hang g1 +2000",
         checker="NumbersAreUsedOnce",
         plant=lambda: planted(make_driver=drivers.LiftsInheritedBlocks),
     ),

@@ -64,7 +64,7 @@ PLANTED_BUGS = (
     Mutation(
         name="found_clients_untold",
         summary="clients that a gateway finds in its IKE daemon without a record are not compared",
-        where="g3 c2; 0 tickets 0; 0 suspend g1 +6000; 1500 kill g2 +1000; 1500 kill g3 +1000",
+        where="g3 c2; 0 tickets 0; 0 suspend g1 +6000; 1500 kill g2 wipe +1000; 1500 kill g3 wipe +1000",
         checker="BystandersStay",
         plant=lambda: patched(Newcomers, "_compare", lambda *_: None),
     ),

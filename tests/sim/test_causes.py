@@ -11,6 +11,7 @@ from gossipsa.core.failover.repair.repairs import Repairs
 from gossipsa.core.failover.repair.unserved_clients import UnservedClients
 from gossipsa.core.failover.state import rekeying
 from gossipsa.core.replication.recovery_requester import RecoveryRequester
+from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.tickets.issuing import TicketOffice
 from sim.campaigns.rates import BASELINE, compare
@@ -29,7 +30,7 @@ LOST_CHILD = "g2 c1; 0 quirk c1 host; 500 corrupt c1 child; 1500 kill g1 +2000"
 MOVED_BY_TICKET = "g3 c3; 0 tickets 0; 500 suspend g1 +2000"
 REBOOTED = "g2 c1; 0 quirk c1 host; 0 sleep c1 +19000; 500 crash g1 +1200"
 RESTARTED = (
-    "g2 c1; 0 service lan; 0 quirk c1 no-dpd; 0 sleep c1 +12000; 500 kill g1 +1000; 8000 crash g1 +3000"
+    "g2 c1; 0 service lan; 0 quirk c1 no-dpd; 0 sleep c1 +12000; 500 kill g1 wipe +1000; 8000 crash g1 +3000"
 )
 SITES = "0 service sites; 0 converge 3000"
 CROSSING = (
@@ -49,12 +50,16 @@ EXAMPLES = (
         "7700 crash g3 +1700",
     ),
     (Cause.NO_COPY, 1, "g2 c1; 0 tickets 0; 0 crash g1 +500; 0 kill g2 +500"),
-    (Cause.NO_COPY, 1, "g2 c1; 0 quirk c1 windows; 0 kill g1 +1000; 0 kill g2 +1000; 4000 crash g1 +1000"),
+    (
+        Cause.NO_COPY,
+        1,
+        "g2 c1; 0 quirk c1 windows; 0 kill g1 wipe +1000; 0 kill g2 +1000; 4000 crash g1 +1000",
+    ),
     (
         Cause.NO_COPY,
         1799300005,
         "g2 c2; 0 service route; 589 sleep c2 +19356; 7888 divide g1,c2|g2,c1 +6131; 8182 leave g2 +2092; "
-        "15650 crash g2 +2000",
+        "15650 crash g2 +2000; 0 nostore",
     ),
     (Cause.FOREIGN_RESPONSE, 2, "g2 c1; 0 service lan; 0 divide g1|g2 +4000; 148 waver g1 40 +3500"),
     (
@@ -154,6 +159,12 @@ def test_restarted_owner_that_discards_its_returned_records_has_no_excuse(monkey
     assert verdict(RESTARTED) == ("SessionsSurvive", {"c1": Cause.UNKNOWN})
 
 
+def test_owner_that_stores_no_records_has_no_excuse(monkeypatch):
+    text = "g2 c1; 0 quirk c1 windows; 0 kill g1 +1000; 0 kill g2 +1000; 4000 crash g1 +1000"
+    monkeypatch.setattr(Replicator, "take_unsaved", lambda _: ())
+    assert verdict(text) == ("SessionsSurvive", {"c1": Cause.UNKNOWN})
+
+
 def test_record_that_a_rebooted_owner_has_released_must_be_entrusted_to_it_soon(monkeypatch):
     text = f"{REBOOTED}; 5500 crash g2 +6000"
     assert verdict(text) == (None, {})
@@ -188,7 +199,7 @@ def test_new_owner_that_issues_no_ticket_has_no_excuse(monkeypatch):
 def test_copy_that_a_reachable_replica_does_not_return_is_no_excuse(monkeypatch):
     monkeypatch.setattr(RecoverySource, "_copies_for", lambda *_: ())
     text = "g2 c2; 0 service route; 589 sleep c2 +13356; 7888 divide g1,c2|g2,c1 +4131; 8182 leave g2 +5092"
-    assert verdict(text, 1799300005) == ("SessionsSurvive", {"c2": Cause.UNKNOWN})
+    assert verdict(f"{text}; 0 nostore", 1799300005) == ("SessionsSurvive", {"c2": Cause.UNKNOWN})
 
 
 def test_corruption_without_an_alarm_is_no_excuse(monkeypatch):
@@ -281,7 +292,7 @@ def test_windows_client_that_is_reclaimed_with_outdated_keys_is_reported():
     quirks = "; ".join(f"0 quirk {name} no-path-test" for name in ("c1", "c3", "c2", "c5"))
     text = (
         f"g2 c5; 0 tickets 0; 0 defer off; {quirks}; 0 quirk c2 windows; 5947 roam c4; "
-        "8881 suspend g2 +2853; 9823 return 2500; 10829 leave g1 +4342"
+        "8881 suspend g2 +2853; 9823 return 2500; 10829 leave g1 wipe +4342"
     )
     outcome, causes = judge(parse_schedule(text), 1799700255)
     assert (outcome.violation, causes) == (None, {"c2": Cause.NO_COPY})

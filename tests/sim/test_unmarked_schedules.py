@@ -324,9 +324,10 @@ RUNS = {
 def test_schedule_breaks_no_promise(name: str, is_swapped: bool) -> None:
     seed, schedule = RUNS[name]
     armed = is_armed(parse_schedule(schedule)) != is_swapped
-    outcome = run_schedule(with_standby(parse_schedule(schedule), armed=armed), seed)
-    assert not outcome.problem
-    assert outcome.cluster.paths.can_arm == armed
+    for store in ("", "0 nostore") if " kill " in schedule or " leave " in schedule else ("",):
+        outcome = run_schedule(with_standby(parse_schedule(f"{schedule}; {store}"), armed=armed), seed)
+        assert not outcome.problem
+        assert outcome.cluster.paths.can_arm == armed
 
 
 @pytest.mark.parametrize(("seed", "armed"), [(20000067, False), (20000068, True), (20000067, True)])
@@ -364,7 +365,7 @@ def test_restarted_owner_gets_the_record_of_a_client_that_is_being_taken_over() 
     schedule = (
         "g2 c2; 0 service route; 589 sleep c2 +13356; 7888 divide g1,c2|g2,c1 +4131; 8182 leave g2 +5092"
     )
-    assert not play(schedule, 1799300005).problem
+    assert not play(f"{schedule}; 0 nostore", 1799300005).problem
 
 
 def test_deferred_import_of_an_abandoned_connection_leaves_the_traffic_to_the_next_one() -> None:
@@ -388,7 +389,7 @@ def test_stale_owner_does_not_revive_a_session_that_was_terminated_while_gossips
         "9 receive c1 +19388; 4600 interrupt any install 1 charon +2794; 5515 cutoff g2 all +1930; "
         "7277 kill g1 +2315; 9043 roam c3 public; 9060 terminate c2 force"
     )
-    assert not play(schedule, 1799800073).problem
+    assert not play(f"{schedule}; 0 nostore", 1799800073).problem
 
 
 def test_last_response_of_an_abandoned_connection_is_no_move() -> None:

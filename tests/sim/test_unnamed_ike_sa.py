@@ -40,6 +40,6 @@ def test_schedule_reaches_its_mark_and_breaks_no_promise(mark: str, monkeypatch:
     )
     seed, schedule = RUNS[mark]
     with watched([mark]) as reached:
-        outcome = run_schedule(parse_schedule(schedule), seed)
+        outcome = run_schedule(parse_schedule(f"{schedule}; 0 nostore"), seed)
     assert outcome.violation is None, outcome.violation
     assert mark in reached
