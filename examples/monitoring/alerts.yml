@@ -79,6 +79,22 @@ groups:
           summary: "Prometheus cannot scrape gossipsa on any gateway"
           description: "If gossipsa is not running anywhere, no client can fail over. Run `systemctl status gossipsa` on the gateways."
 
+      # branches.yml names the connections. The rule pauses during a failover, and while more gateways cannot be
+      # scraped than are down, because a gateway may serve the branch without its exporter.
+      - alert: GossipsaBranchDown
+        expr: >
+          gossipsa:expected_connection
+          unless on (connection) gossipsa_connection_sessions > 0
+          unless on () gossipsa_health_condition{condition="failover-in-progress"} == 1
+          unless on () count(up{job="gossipsa"} == 0) > (
+            max(gossipsa_members{state="failed"} or gossipsa_health_condition{condition="gateway-down"}) or vector(0)
+          )
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Connection {{ $labels.connection }} has no session"
+          description: "No gateway serves it. Check the peer, and that `swanctl --list-conns` has this name. `gossipsa events` shows when it ended."
+
       # Degraded: a gateway is down, some clients would not fail over, or this could not be checked.
 
       - alert: GossipsaDown

@@ -188,7 +188,10 @@ def test_first_event_that_alerts_is_an_increase() -> None:
 
 @needs_promtool
 def test_alerts_fire_when_they_should() -> None:
-    for command in (["check", "rules", "alerts.yml"], ["test", "rules", "alerts_test.yml"]):
+    for command in (
+        ["check", "rules", "alerts.yml"],
+        ["test", "rules", "alerts_test.yml", "branches_test.yml"],
+    ):
         done = subprocess.run(
             ["promtool", *command], cwd=MONITORING, capture_output=True, text=True, check=False
         )

@@ -13,6 +13,7 @@ from gossipsa.daemon.events.event_catalogue import ERRORS, WARNINGS
 from gossipsa.daemon.features.registry import FEATURES
 from gossipsa.daemon.health.conditions import Condition
 from gossipsa.daemon.health.summary import State, assess
+from gossipsa.daemon.metrics.connection_sessions import LABELS_MAX, OTHERS
 from gossipsa.daemon.metrics.metric_texts import text_of
 from gossipsa.status import GatewayStatus, MemberStatus
 
@@ -28,6 +29,7 @@ def metric_families(
     events: Mapping[str, int],
     driver: Iterable[tuple[str, int]],
     gauges: Mapping[str, int],
+    sessions: Mapping[str, int] = frozendict(),
 ) -> tuple[Family, ...]:
     """All metrics of one gateway.
 
@@ -35,6 +37,7 @@ def metric_families(
         events: how often each event was reported.
         driver: the counters of sockets, kernel and IKE daemon, by name.
         gauges: queue lengths and open connections, by name.
+        sessions: the result of `ConnectionSessions.by_label`.
     """
     members = status.members
     rehearsal = status.rehearsal
@@ -80,6 +83,13 @@ def metric_families(
             "takeover.",
             "role",
             {**dict.fromkeys(_ROLES, 0), **status.roles},
+        ),
+        labelled_gauge(
+            "connection_sessions",
+            "Sessions that this gateway serves, by strongSwan connection; 0 for a loaded one without any. "
+            f"Beyond {LABELS_MAX} connections, zeros are left out, and the rest is summed as `{OTHERS}`.",
+            "connection",
+            sessions,
         ),
         labelled_gauge(
             "copies",
