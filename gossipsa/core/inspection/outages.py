@@ -91,7 +91,8 @@ class TakeoverHistory:
         """The takeovers of gateways that were declared dead, oldest first."""
 
         def ago_s(at_ns: int | None) -> float | None:
-            return None if at_ns is None else round((now_ns - at_ns) / 1e9, 3)
+            # In milliseconds first, because rounding floats would be most of the work.
+            return None if at_ns is None else (now_ns - at_ns) // 1_000_000 / 1e3
 
         return tuple(
             TakeoverAccount(

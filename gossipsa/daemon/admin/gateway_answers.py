@@ -6,6 +6,7 @@ numbers that can be computed with, and names no gateway but the sender as its au
 """
 
 import re
+from collections.abc import Iterable
 from typing import Any
 
 import msgspec
@@ -26,9 +27,8 @@ from gossipsa.status import (
 
 EVENT_NUMBER_MAX = (1 << 63) - 1
 """An event's number is sent back to its gateway in the next question."""
-_INTEGER_MAX = 1 << 64
-_FLOAT_MAX = 1e12
-"""Every float is a date or a duration. Up to this value it can be shown as a date."""
+_LIMITS: dict[type, float] = {int: 1 << 64, float: 1e12}
+"""Every float is a date or a duration. Up to its limit it can be shown as a date."""
 _EPOCH = re.compile(r"[0-9]{1,20}(\..*)?")
 
 
@@ -88,22 +88,20 @@ def checked_answer(topic: str, answer: object, *, sender: str) -> Any:
         typed = msgspec.convert(answer, _KINDS[topic])
     except msgspec.ValidationError, OverflowError:
         raise InvalidAnswerError("a field is missing, or has a wrong type or an unknown value") from None
-    _check_numbers(typed)
+    _check_numbers([typed])
     return _attributed(typed, sender)
 
 
-def _check_numbers(value: object) -> None:
-    match value:
-        case int() | float():
-            if not abs(value) <= (_INTEGER_MAX if isinstance(value, int) else _FLOAT_MAX):
+def _check_numbers(values: Iterable[Any]) -> None:
+    """A takeover's timeline has tens of thousands of values, so most of them take only a lookup."""
+    for value in values:
+        if limit := _LIMITS.get(kind := type(value)):
+            if not abs(value) <= limit:
                 raise InvalidAnswerError("a number is out of range")
-        case msgspec.Struct():
+        elif kind is tuple or kind is dict:
+            _check_numbers(value.values() if kind is dict else value)
+        elif kind is not str and value is not None and isinstance(value, msgspec.Struct):
             _check_numbers(astuple(value))
-        case dict():
-            _check_numbers(tuple(value.values()))
-        case tuple():
-            for item in value:
-                _check_numbers(item)
 
 
 def _attributed(answer: msgspec.Struct, sender: str) -> msgspec.Struct:

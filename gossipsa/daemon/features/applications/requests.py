@@ -2,7 +2,6 @@
 
 from collections import deque
 from collections.abc import Iterable
-from itertools import islice
 
 import msgspec
 import trio
@@ -49,6 +48,8 @@ class Applications:
     def __init__(self, owned: OwnedClients) -> None:
         self._owned = owned
         self._watchers = 0
+        self._describing = trio.Lock()
+        """Limits a turn of the loop to one part of a snapshot: after a restart, all watchers want one."""
 
     def attachments(self, client: ClientId) -> dict[str, bytes]:
         """Return the applications' attachments of an owned client. Raises AttachmentError."""
@@ -107,8 +108,9 @@ class Applications:
         with self._owned.listening(backlog.add):
             records = self._owned.records()
             await _send(stream, [SnapshotHeader(count=len(records), fell_behind=fell_behind)])
-            present = (Present(client=describe(record)) for record in records)
-            while part := list(islice(present, _LINES_AT_ONCE)):
+            for start in range(0, len(records), _LINES_AT_ONCE):
+                async with self._describing:
+                    part = [Present(client=describe(it)) for it in records[start : start + _LINES_AT_ONCE]]
                 await _send(stream, part)
             del records
             while not backlog.has_overflowed:
