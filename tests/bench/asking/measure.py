@@ -8,6 +8,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from http.client import HTTPConnection
@@ -21,6 +22,7 @@ from gossipsa.api import AdminClient
 from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.cli.demo.gateway_processes import GatewayProcess, comes_true, know_each_other, run_gateways
 from gossipsa.cli.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_new_mesh
+from gossipsa.daemon.admin.admin_client import ask_daemon
 from gossipsa.identifiers import Endpoint
 from tests.bench.asking.metered_gateway import CPU, LONGEST_TURN, PYTHON, open_meter
 from tests.bench.takeover.measure import BenchError
@@ -41,6 +43,8 @@ _COMMANDS = (
     "members",
     f"explain {_USER}",
     "history",
+    "sessions",
+    f"sessions {_USER}",
     "events",
     "rehearse",
     "metrics",
@@ -50,8 +54,10 @@ _COMMANDS = (
 _REFUSED = ("addresses", "verify", "disconnect nobody")
 """These may fail, after their work: the pair has no service address, no real kernel and no such user."""
 _OF_STANDBY = ("status", "clients", "clients --copies", "doctor")
-_PAGE_PATHS = ("outlook", "events", "films", "clients", f"client?about={_USER}")
+_PAGE_PATHS = ("outlook", "events", "history", "films", "clients", f"client?about={_USER}")
 _METRICS_PORT = 7947
+_AT_ONCE = 8
+_OFFERING = 24
 _SETTLE_S = 180.0
 
 
@@ -88,7 +94,10 @@ async def _populate(pair: Sequence[GatewayProcess], clients: int) -> None:
     if not await comes_true(partial(know_each_other, pair), _SETTLE_S):
         raise BenchError("the gateways did not find each other")
     invent = partial(invent_client, client=remote, gateway=owner.files.ike, draw=os.urandom)
-    await owner.offer([invent(index=index) for index in range(clients)])
+    async with trio.open_nursery() as nursery:
+        # A connection adds one client in several turns of the loop.
+        for first in range(_OFFERING):
+            nursery.start_soon(owner.offer, [invent(index=at) for at in range(first, clients, _OFFERING)])
     if not await comes_true(are_protected, _SETTLE_S):
         raise BenchError("not all clients became protected")
 
@@ -141,6 +150,14 @@ def _ways(
     for path in _PAGE_PATHS:
         yield f"page: {path}", partial(browse, path)
     yield "API: the snapshot of a watch", call(AdminClient(owner.admin_socket).clients)
+    yield f"API: {_AT_ONCE} snapshots at once", call(_at_once, AdminClient(owner.admin_socket).clients)
+    everything = partial(ask_daemon, owner.admin_socket, {"op": "status"})
+    yield f"API: {_AT_ONCE} lists of all clients at once", call(_at_once, everything)
+
+
+def _at_once(ask: Callable[[], object]) -> None:
+    with ThreadPoolExecutor(_AT_ONCE) as pool:
+        list(pool.map(lambda _: ask(), range(_AT_ONCE)))
 
 
 def _command(gateway: GatewayFiles, words: str) -> list[str]:
