@@ -208,6 +208,12 @@ class ClientStatus(msgspec.Struct, frozen=True, kw_only=True):
     """True if the client has moved with its service address, and has not answered its new owner yet."""
     not_served: str = ""
     """On the owner: the evidence that the client has no service; otherwise empty. The wording may change."""
+    started_s: int | None = None
+    """When the client logged in, in Unix seconds by its first owner's clock; None if unknown."""
+    bytes_in: int | None = None
+    """On the owner: the bytes that the current CHILD_SAs have received there; None if unknown."""
+    bytes_out: int | None = None
+    """The bytes that they have sent; None if unknown."""
 
 
 class DrillPacket(msgspec.Struct, frozen=True, kw_only=True):
@@ -262,7 +268,8 @@ class DrillResult(msgspec.Struct, frozen=True, kw_only=True):
     """True if an address's holder gave the replies to the standby, so that their route was not checked."""
     code: str = ""
     """`no-reply` if only a target's answer was missing, `updown` if a script may permit what was lost,
-    `dropped-by-all` if no gateway forwards it, or `untestable` if no drill can run. Otherwise empty."""
+    `dropped-by-all` if no gateway forwards it, `untestable` if no drill can run, or `pending` shortly before
+    the first drill after a start. Otherwise empty."""
     packets: tuple[DrillPacket, ...] = ()
     """What the standby did with each packet."""
     compared: bool = False

@@ -12,6 +12,7 @@ import msgspec
 from gossipsa import client_events, findings, status
 from gossipsa.agent.report import ConnectionReport
 from gossipsa.cli.inspect.found_client import FoundClient, PastEvent
+from gossipsa.core.inspection.client_choice import ClientChoice
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.daemon.admin.admin import REQUEST_BYTES_MAX
 from gossipsa.daemon.admin.admin_operations import OPERATIONS
@@ -102,6 +103,7 @@ OBJECTS: dict[type, str] = {
 """The headings of objects that occur inside outputs. Links use them, so keep them when renaming a class."""
 ADMIN_OBJECTS: dict[type, str] = {
     Request: "Request",
+    ClientChoice: "Client choice",
     SessionSearch: "Session search",
     client_events.SnapshotHeader: "Snapshot line",
     client_events.Present: "Present line",

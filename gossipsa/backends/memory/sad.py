@@ -109,6 +109,7 @@ class _Sa(msgspec.Struct, kw_only=True, gc=False):
     sent: int
     window: ReplayWindow
     packets: int
+    octets: int = 0
     hard: int
     soft: int = UNLIMITED_PACKETS
     is_dying: bool = False
@@ -129,6 +130,7 @@ class _Sa(msgspec.Struct, kw_only=True, gc=False):
             received=self.window.top_sequence,
             window_bitmap=self.window.to_ring(),
             packets=self.packets,
+            octets=self.octets,
             packet_limit=self.hard,
         )
 
@@ -260,6 +262,7 @@ class MemorySad:
         if not self._may_count(sa) or sa.sent >= sequence_max(esn=sa.new.esn):
             return None
         sa.packets += 1
+        sa.octets += len(payload)
         sa.sent += 1
         packet = sa.cipher.seal(
             spi=sa.new.id.spi, sequence=sa.sent, payload=payload, next_header=next_header, iv=self._iv(sa)
@@ -301,6 +304,7 @@ class MemorySad:
             return InboundDrop.PROTOCOL_ERROR
         sa.window = window.follow() if is_next else window.accept(sequence)
         sa.packets += 1
+        sa.octets += len(payload)
         if sa.new.reverse is not None and (reverse := self._sas.get(sa.new.reverse)) is not None:
             if source is not None and sequence > window.top_sequence:
                 reverse.endpoint = source

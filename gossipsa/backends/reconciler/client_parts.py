@@ -1,6 +1,6 @@
 """Derives a client's kernel objects from its state: SA IDs, outbound blocks and routes."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 
 from gossipsa.backends.kernel.backend import ClientRoute, KernelSa, OutboundBlock, SaId
@@ -113,6 +113,20 @@ def sa_pairs(state: ClientState) -> tuple[SaPair, ...]:
         local, remote = ends_of(child, state.ike_sa)
         pairs.append((SaId(child.outbound_spi, remote), SaId(child.inbound_spi, local)))
     return tuple(pairs)
+
+
+def traffic_of(
+    state: ClientState, find: Callable[[SaId], KernelSa | None]
+) -> tuple[int, int] | tuple[None, None]:
+    """Return the bytes that a client's CHILD_SAs have received and sent, if any of them is found."""
+    found = [
+        (inbound, outbound)
+        for pair in sa_pairs(state)
+        if (outbound := find(pair[0])) and (inbound := find(pair[1]))
+    ]
+    if not found:
+        return None, None
+    return sum(inbound.octets for inbound, _ in found), sum(outbound.octets for _, outbound in found)
 
 
 def counters_of(sas: Sas, pair: SaPair) -> SaCounters | None:

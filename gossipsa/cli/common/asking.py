@@ -15,7 +15,8 @@ from gossipsa.config_files.input_files import CONFIGURATION_BYTES_MAX, file_byte
 from gossipsa.errors import ConfigurationError
 from gossipsa.plain_text import plain, plain_json, plain_values
 lazy from gossipsa.config_files.config_table import ConfigTable, toml_values
-lazy from gossipsa.daemon.admin.admin_client import TIMEOUT_S, ask_daemon
+lazy from gossipsa.core.inspection.client_choice import ClientChoice
+lazy from gossipsa.daemon.admin.admin_client import TIMEOUT_S, DaemonRefusedError, ask_daemon
 
 CONFIG_FILE = Path("/etc/gossipsa/gossipsa.toml")
 ADMIN_SOCKET = Path("/run/gossipsa/admin.sock")
@@ -68,11 +69,25 @@ def ask(config: Path, op: str, **arguments: object) -> dict[str, Any]:
     within_s = _EXAMINATION_S if op == "doctor" else TIMEOUT_S
     answer = ask_daemon(admin_socket(config), {"op": op, **arguments}, within_s=within_s)
     # The answer to `metrics` is one text of many lines, whose labels the daemon has escaped.
-    if op != "metrics" and not _PRINTS_JSON.get():
+    if op != "metrics" and not _PRINTS_JSON.get() and not _is_plain(answer):
         answer = plain_values(answer)
     if "warning" in answer:
         print(f"gossipsa: warning: {answer['warning']}", file=sys.stderr)
     return answer
+
+
+def _is_plain(answer: dict[str, Any]) -> bool:
+    """A tenth of the cost of `plain_values`. JSON has an escape for each control character of ASCII."""
+    text = msgspec.json.encode(answer).decode()
+    return "\\" not in text and text.isprintable()
+
+
+def ask_status(config: Path, choice: ClientChoice) -> dict[str, Any]:
+    """The daemon's status with the chosen clients. It has all of them while an upgrade awaits its restart."""
+    try:
+        return ask(config, "status", clients=choice)
+    except DaemonRefusedError:
+        return ask(config, "status")
 
 
 def ask_summary(config: Path) -> dict[str, Any]:

@@ -1,6 +1,7 @@
 """`gossipsa clients`: the clients that this gateway owns, or is a replica for."""
 
 import argparse
+import re
 import sys
 from collections.abc import Iterator, Sequence
 from typing import Any
@@ -8,15 +9,15 @@ from typing import Any
 import msgspec
 
 from gossipsa.cli.command_parser import describe
-from gossipsa.cli.common.asking import add_config, add_json, ask, print_json
+from gossipsa.cli.common.asking import add_config, add_json, ask_status, print_json
 from gossipsa.cli.common.text_table import print_table
-from gossipsa.cli.inspect.status import is_like
+from gossipsa.cli.common.times import duration, now_s
+from gossipsa.core.inspection.client_choice import ClientChoice
 from gossipsa.core.model.ineligible_reasons import summarise
 from gossipsa.plain_text import plain
 from gossipsa.status import ClientStatus
 
-_OWNER = "owner"
-"""The value of `ClientStatus.nat` for a client whose NAT may block a redirect."""
+_NUMBER = re.compile(r"[0-9]+")
 
 
 def add_clients(parser: argparse.ArgumentParser) -> None:
@@ -24,7 +25,9 @@ def add_clients(parser: argparse.ArgumentParser) -> None:
         parser,
         "OWNER is the gateway that serves a client now, and REPLICAS are the standbys that hold a copy of "
         "its state. A client is PROTECTED if it would fail over, without reconnecting, if its owner failed "
-        "now. To find a client anywhere in the mesh, use `gossipsa explain`.",
+        "now. AGE is the time since its login. IN and OUT are the bytes that the owner has received and sent "
+        "with its current CHILD_SAs, so a rekey or a move resets them. To find a client anywhere in the "
+        "mesh, use `gossipsa explain`.",
         examples=[
             ("List the clients of this gateway", "sudo gossipsa clients"),
             ("Search by a part of an identity or address", "sudo gossipsa clients alice"),
@@ -56,12 +59,14 @@ def add_clients(parser: argparse.ArgumentParser) -> None:
 
 
 def _clients(options: argparse.Namespace) -> None:
-    answer = ask(options.config, "status")
-    chosen = [client for client in answer["clients"] if _is_wanted(client, options)]
+    choice = ClientChoice(text=options.text, owned=not options.copies, troubled=options.cannot_be_moved)
+    answer = ask_status(options.config, choice)
+    listed = filter(choice.includes, msgspec.convert(answer["clients"], tuple[ClientStatus, ...]))
+    # A client that one standby refuses can be protected by another.
+    clients = sorted((each for each in listed if not (choice.troubled and each.movable)), key=_order)
     if options.json:
-        print_json({"gateway": answer["name"], "clients": chosen})
+        print_json({"gateway": answer["name"], "clients": clients})
         return
-    clients = msgspec.convert(chosen, tuple[ClientStatus, ...])
     if not clients:
         print(_say_none(answer, options), file=sys.stderr)
     elif options.cannot_be_moved:
@@ -77,18 +82,24 @@ def _clients(options: argparse.Namespace) -> None:
 
 
 def _list(clients: Sequence[ClientStatus]) -> None:
+    now = now_s()
     rows = [
         (
             _name(client),
+            client.connection,
             ", ".join(client.virtual_addresses),
             client.remote,
             client.owner,
             ", ".join(client.replicas),
+            client.started_s and duration(max(0, now - client.started_s)),
+            _amount(client.bytes_in),
+            _amount(client.bytes_out),
             _protected(client),
         )
         for client in clients
     ]
-    print_table(("CLIENT", "VIRTUAL IP", "REMOTE ADDRESS", "OWNER", "REPLICAS", "PROTECTED"), rows)
+    headings = ("CLIENT", "CONNECTION", "VIRTUAL IP", "REMOTE ADDRESS", "OWNER", "REPLICAS")
+    print_table((*headings, "AGE", "IN", "OUT", "PROTECTED"), rows, right="AGE,IN,OUT")
     for client in (each for each in clients if each.not_served):
         print(plain(f"Not served: {_name(client)} at {client.remote}: {client.not_served}"))
 
@@ -116,20 +127,23 @@ def _name(client: ClientStatus) -> str:
     return client.identity or client.client[:12]
 
 
+def _order(client: ClientStatus) -> tuple[str, int, str]:
+    """By name, with user9 before user10, and then the oldest session first."""
+    name = _NUMBER.sub(lambda number: number[0].zfill(20), _name(client).casefold())
+    return name, client.started_s or 0, client.client
+
+
+def _amount(count: int | None) -> str:
+    """A number of bytes, such as `1.5 MB`."""
+    if count is None:
+        return ""
+    power = sum(count >= 999.95 * 1000**each for each in range(5))
+    return f"{count / 1000**power:.1f} {'kMGTP'[power - 1]}B" if power else f"{count} B"
+
+
 def _protected(client: ClientStatus) -> str:
     if client.redirect_unproven:
         return "only if it follows a redirect"
     if client.unprotected_because:
         return f"no ({client.unprotected_because.partition(':')[0]})"
     return {True: "yes", False: "no", None: ""}[client.movable]
-
-
-def _is_wanted(client: dict[str, Any], options: argparse.Namespace) -> bool:
-    if client["role"] != _OWNER and not options.copies:
-        return False
-    is_refused = client.get("movable") is False and (
-        client.get("refusals") or client.get("unprotected_because")
-    )
-    if options.cannot_be_moved and not is_refused:
-        return False
-    return not options.text or is_like(client, options.text)

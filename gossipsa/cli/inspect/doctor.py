@@ -11,9 +11,10 @@ from typing import Any
 import msgspec
 
 from gossipsa.cli.command_parser import describe
-from gossipsa.cli.common.asking import add_config, add_json, ask, print_json
+from gossipsa.cli.common.asking import add_config, add_json, ask, ask_status, print_json
 from gossipsa.cli.common.text_table import heading
 from gossipsa.cli.operate.verify import drill_table, summary
+from gossipsa.core.inspection.client_choice import ClientChoice
 from gossipsa.daemon.admin.admin_client import DaemonRefusedError, DaemonUnreachableError
 from gossipsa.daemon.config import load_configuration
 from gossipsa.daemon.doctor.examine import examine
@@ -119,7 +120,7 @@ def _diagnose(options: argparse.Namespace) -> Diagnosis:
         # A gateway without charon has nothing to compare.
         with suppress(DaemonRefusedError):
             ask(options.config, "compare")
-        status = msgspec.convert(ask(options.config, "status"), GatewayStatus)
+        status = msgspec.convert(ask_status(options.config, ClientChoice(troubled=True)), GatewayStatus)
         reports = _ask_mesh(options, status)
     except DaemonUnreachableError as error:
         silence = problem(Check.MESH, error.cause, error.remedy)

@@ -5,12 +5,14 @@ import sys
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 
 from gossipsa.cli.command_parser import describe
-from gossipsa.cli.common.asking import add_config, add_json, ask, ask_summary, print_json
+from gossipsa.cli.common.asking import add_config, add_json, ask_status, ask_summary, print_json
 from gossipsa.cli.inspect.brief_status import render_brief
 from gossipsa.cli.inspect.safe_stop import require_safe_stop
 from gossipsa.cli.inspect.status_view import CLIENTS_SHOWN, render_status
+from gossipsa.core.inspection.client_choice import ClientChoice
 from gossipsa.daemon.health.summary import Health, State, assess
 from gossipsa.status import GatewayStatus
 lazy from gossipsa.cli.inspect.readiness import require_ready
@@ -67,22 +69,22 @@ def _status(options: argparse.Namespace) -> None:
     if options.safe_to_stop:
         require_safe_stop(options.config, as_json=options.json)
         return
-    if options.ready and not (options.json or options.all or options.client is not None):
+    is_whole = options.json or options.all or options.client is not None
+    if options.ready and not is_whole:
         _say_if_ready(options.config, msgspec.convert(ask_summary(options.config), GatewayStatus))
         return
-    answer = ask(options.config, "status")
-    health = assess(msgspec.convert(answer, GatewayStatus))
-    if options.client is not None:
-        answer["clients"] = [client for client in answer["clients"] if is_like(client, options.client)]
+    is_brief = sys.stdout.isatty() and not is_whole
+    choice = ClientChoice(text=options.client or "", most=None if is_whole else CLIENTS_SHOWN)
+    answer = ask_summary(options.config) if is_brief else ask_status(options.config, choice)
     status = msgspec.convert(answer, GatewayStatus)
+    health = assess(status)
+    status = replace(status, clients=tuple(filter(choice.includes, status.clients)))
     if options.json:
-        print_json({**answer, "health": health})
-    elif sys.stdout.isatty() and not options.all and options.client is None:
+        print_json({**answer, "clients": status.clients, "health": health})
+    elif is_brief:
         print(*render_brief(status, health), sep="\n")
     else:
-        all_clients = options.all or options.client is not None
-        for line in render_status(status, all_clients=all_clients, health=health):
-            print(line)
+        print(*render_status(status, all_clients=is_whole, health=health), sep="\n")
     if options.ready:
         require_ready(options.config, status)
 
@@ -94,11 +96,3 @@ def _say_if_ready(config: Path, status: GatewayStatus) -> None:
     )
     if (health := assess(status)).state is not State.HEALTHY:
         print(f"`gossipsa status` explains what does not affect this: {health.summary}")
-
-
-def is_like(client: dict[str, object], text: str) -> bool:
-    """True if any name or address of a client in the status contains the text, ignoring case."""
-    names = [client.get(key, "") for key in ("identity", "client", "ike_spis", "connection", "remote")]
-    addresses = client["virtual_addresses"]
-    assert isinstance(addresses, list)
-    return any(text.casefold() in str(name).casefold() for name in (*names, *addresses))

@@ -46,7 +46,7 @@ def render_status(status: GatewayStatus, *, all_clients: bool, health: Health | 
         yield heading("Service addresses")
         yield from _addresses(status)
     if status.clients:
-        yield from _clients(status, len(status.clients) if all_clients else CLIENTS_SHOWN)
+        yield from _clients(status, all_clients=all_clients)
     if all_clients and any(client.refusals for client in status.clients):
         yield heading("Clients that a standby could not take over")
         yield from refusals_table(status.clients)
@@ -159,8 +159,9 @@ def milliseconds(duration_ms: float | None) -> str:
     return "" if duration_ms is None else f"{duration_ms:.1f} ms"
 
 
-def _clients(status: GatewayStatus, shown: int) -> Iterator[str]:
-    total = len(status.clients)
+def _clients(status: GatewayStatus, *, all_clients: bool) -> Iterator[str]:
+    shown = len(status.clients) if all_clients else min(len(status.clients), CLIENTS_SHOWN)
+    total = shown if all_clients else max(len(status.clients), sum(status.roles.values()))
     more = f" (the first {shown} of {total}; --all lists every client)" if total > shown else ""
     yield heading(f"Clients served or replicated here{more}")
     rows = [

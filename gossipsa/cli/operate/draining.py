@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 
 from gossipsa.cli.command_parser import describe
-from gossipsa.cli.common.asking import add_config, ask
+from gossipsa.cli.common.asking import add_config, ask, ask_status
 from gossipsa.cli.operate.reach import (
     AddressLostError,
     await_probes,
@@ -18,6 +18,7 @@ from gossipsa.cli.operate.reach import (
 )
 from gossipsa.cli.operate.stop_hook import drain_for_stop
 from gossipsa.core.drain import DrainReason
+from gossipsa.core.inspection.client_choice import ClientChoice
 from gossipsa.core.model.ineligible_reasons import IneligibleReason, summarise
 from gossipsa.daemon.features.stops.drain_progress import addresses_in_transit, held_addresses
 from gossipsa.errors import GossipsaError
@@ -201,7 +202,9 @@ def _wait_until_drained(config: Path, moved: list[str], *, timeout_s: float, as_
         elif is_known and any(left) and time.monotonic() - progress_s >= timeout_s:
             if not status.owned:
                 raise GossipsaError(_say_what_has_not_arrived(status, timeout_s))
-            status = msgspec.convert(ask(config, "status"), GatewayStatus)
+            status = msgspec.convert(
+                ask_status(config, ClientChoice(owned=True, most=_REMAINING_NAMED_MAX + 1)), GatewayStatus
+            )
             raise GossipsaError(_say_who_remains(status, timeout_s))
         # Moved clients may still have SAs here. Stopping charon now would send those clients a DELETE.
         is_empty = is_known and not any(left) and not status.moving

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterable
 from ipaddress import ip_address
 
+from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.identity_text import comparable, identity_text, spellings
 from gossipsa.ipsec.security_association import IkeSa
@@ -77,6 +78,14 @@ def names_of(ike_sa: IkeSa) -> tuple[str, ...]:
     other = identity_text(ike_sa.remote_identity)
     names = (identity, *map(str, ike_sa.virtual_addresses), str(ike_sa.remote.address), other)
     return tuple(dict.fromkeys(name for name in names if name))
+
+
+def listed_names(record: ClientRecord) -> tuple[str, ...]:
+    """Return the names that `ClientChoice.includes` looks at, without the cost of a whole status."""
+    ike_sa = record.state.ike_sa
+    identity = identity_text(ike_sa.remote_eap_identity or ike_sa.remote_identity)
+    addresses = map(str, (ike_sa.remote, *ike_sa.virtual_addresses))
+    return (identity, record.client.hex(), str(ike_sa.spis), ike_sa.connection, *addresses)
 
 
 def numbers_of(client: ClientId, ike_sa: IkeSa) -> tuple[str, ...]:

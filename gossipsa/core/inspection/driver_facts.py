@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from gossipsa.core.model.ike_daemon import Unreported
 from gossipsa.core.model.ikev1 import Ikev1Peer
+from gossipsa.ipsec.security_association import ClientState
 
 
 class DriverFacts:
@@ -16,6 +17,10 @@ class DriverFacts:
     def stop_obstacle(self) -> str:
         """Return why a stop would not drain this gateway; empty if it would."""
         return ""
+
+    def traffic(self, state: ClientState) -> tuple[int, int] | tuple[None, None]:
+        """Return the bytes that an own client's CHILD_SAs have received and sent, if they are known."""
+        return None, None
 
     def unreported(self) -> Unreported:
         """Return the clients that the IKE daemon has, and of which the core has had no input yet."""

@@ -9,7 +9,8 @@ from msgspec.structs import replace
 from gossipsa.core.clients.clients import Clients
 from gossipsa.core.drain import Drain, DrainReason
 from gossipsa.core.failover.state.states import State
-from gossipsa.core.inspection.client_search import ClientSearch, names_of, numbers_of, traces_of
+from gossipsa.core.inspection.client_choice import ClientChoice
+from gossipsa.core.inspection.client_search import ClientSearch, listed_names, names_of, numbers_of, traces_of
 from gossipsa.core.inspection.driver_facts import DriverFacts
 from gossipsa.core.inspection.history import History
 from gossipsa.core.inspection.outages import TakeoverHistory, find_unserved
@@ -545,12 +546,25 @@ class Inspection:
 
     def each_client_status(self) -> Iterator[ClientStatus]:
         """Yield `client_statuses` lazily. The core may run meanwhile; clients that vanish are skipped."""
-        yield from (peer.status(owner=self.name) for peer in self.driver.ikev1_peers())
-        own = self._replicator.clients()
-        for client in (*own, *self._store.clients()):
-            status = self._client_status(client)
-            if status is not None:
-                yield status
+        return filter(None, self.chosen_clients(ClientChoice()))
+
+    def chosen_clients(self, choice: ClientChoice) -> Iterator[ClientStatus | None]:
+        """Like `each_client_status`, with None for each client that is left out. `most` is not applied."""
+        for peer in self.driver.ikev1_peers():
+            status = peer.status(owner=self.name)
+            yield status if choice.includes(status) else None
+        copies = () if choice.owned or choice.troubled else self._store.clients()
+        for client in (*self._replicator.clients(), *copies):
+            yield self._client_status(client) if self._is_chosen(client, choice) else None
+
+    def _is_chosen(self, client: ClientId, choice: ClientChoice) -> bool:
+        owned = self._replicator.get(client)
+        if owned is None:
+            copy = None if choice.owned or choice.troubled else self._store.peek(client)
+            return copy is not None and (not choice.text or choice.matches(listed_names(copy.unpack())))
+        if choice.text and not choice.matches(listed_names(owned.record)):
+            return False
+        return not choice.troubled or bool(owned.refusals or self._failover.why_unprotected(owned))
 
     def _explain(self, client: ClientId, names: tuple[str, ...], now_ns: int) -> ClientExplanation:
         owned = self._replicator.get(client)
@@ -599,11 +613,13 @@ class Inspection:
             nat = self._clients.nat_of(owned)
             unproven = not unprotected and self._clients.protection.is_redirect_unproven(owned)
             aspect = (owned.record.version, _OWNER_ROLE, copies, unprotected, refusals, nat, unproven)
-            status, symptom = (
+            bytes_in, bytes_out = self.driver.traffic(owned.record.state)
+            return replace(
                 self._describe(client, aspect, owned.record),
-                self._clients.not_served.symptom_of(client),
+                not_served=self._clients.not_served.symptom_of(client),
+                bytes_in=bytes_in,
+                bytes_out=bytes_out,
             )
-            return replace(status, not_served=symptom) if symptom else status
         copy = self._store.peek(client)
         if copy is None:
             return None
@@ -744,4 +760,5 @@ def _describe(record: ClientRecord, aspect: _Aspect) -> ClientStatus:
         nat=nat,
         redirect_unproven=unproven,
         presumed=record.presumed is not None,
+        started_s=record.started_ms // 1_000 or None,
     )

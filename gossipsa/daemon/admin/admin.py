@@ -18,6 +18,7 @@ from typing import Any
 import msgspec
 import trio
 
+from gossipsa.core.inspection.client_choice import ClientChoice
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon.admin.admin_operations import OPERATIONS
 from gossipsa.daemon.admin.mesh_questions import MeshQuestions
@@ -49,13 +50,15 @@ _QUESTIONS = frozenset(
     {"explain", "rehearse", "move", "call-back", "events", "members", "doctor", "unserved", "takeovers"}
 )
 
+type Send = Callable[[bytearray], Awaitable[None]]
+
 
 class AdminActions(msgspec.Struct, frozen=True, kw_only=True):
     """The callbacks that implement the admin operations."""
 
     status: Callable[[], GatewayStatus]
-    clients: Callable[[], Iterable[ClientStatus]] | None = None
-    """Yields the clients incrementally, as there may be many. None if `status` already includes them."""
+    clients: Callable[[ClientChoice], Iterable[ClientStatus | None]] | None = None
+    """Yields each client, or None for one that is not chosen. None if `status` already includes them."""
     metrics: Callable[[], str]
     leave: Callable[[], None]
     trust: Callable[[bytes], Awaitable[None]]
@@ -98,14 +101,26 @@ class AdminRequests:
         self.report = report
         self._actions = actions
         self._counts = counts
+        self._describing = trio.Lock()
+        """Limits a turn of the loop to one batch of clients, however many commands are asking."""
 
-    async def answer(self, line: bytes) -> bytes:
-        """Return the answer to one request, without a newline. An invalid request gets an error answer."""
+    async def answer(self, line: bytes, send_ahead: Send | None = None) -> bytes:
+        """Return the answer to one request, without a newline. An invalid request gets an error answer.
+
+        Args:
+            send_ahead: takes the beginning of a long answer in parts. Only the rest is then returned.
+        """
         self._counts.add(Count.ADMIN_REQUESTS)
         reason = f"the request did not finish within {_IDLE_S:.0f} s: see the daemon's log"
         with RequestBoundary("admin request", self.report) as boundary, trio.move_on_after(_IDLE_S):
             try:
-                return msgspec.json.encode(await self._carry_out(_decode_request(line)))
+                request = _decode_request(line)
+                _check_arguments(request)
+                if request.op == "status":
+                    return await self._whole_status(request.clients or ClientChoice(), send_ahead)
+                return msgspec.json.encode(await self._carry_out(request))
+            except trio.BrokenResourceError:
+                reason = "the connection was closed"
             except GossipsaError as error:
                 reason = str(error)
         self._counts.add(Count.ADMIN_REQUESTS_BAD)
@@ -129,12 +144,9 @@ class AdminRequests:
         return True
 
     async def _carry_out(self, request: Request) -> Any:
-        _check_arguments(request)
         if request.op == "drain" and request.reconnect and self._actions.reconnect_unprotected is not None:
             await self._actions.reconnect_unprotected()
         match request.op:
-            case "status":
-                return await self._whole_status()
             case "summary":
                 return msgspec.structs.replace(self._actions.status(), clients=(), version=own_version())
             case "metrics":
@@ -201,20 +213,27 @@ class AdminRequests:
             case _:
                 return await questions.ask_mesh("status", alone=request.alone)
 
-    async def _whole_status(self) -> GatewayStatus:
-        """Encode the status in batches of clients, so that a long stall does not get this gateway
-        declared dead.
-        """
+    async def _whole_status(self, choice: ClientChoice, send_ahead: Send | None) -> bytes:
+        """Describe and send the clients in batches, so that no stall gets this gateway declared dead."""
         status = msgspec.structs.replace(self._actions.status(), version=own_version())
         if self._actions.clients is None:
-            return status
-        parts: list[bytes] = []
-        clients = iter(self._actions.clients())
-        while part := tuple(islice(clients, _CLIENTS_AT_ONCE)):
-            parts.append(msgspec.json.encode(part)[1:-1])
-            await trio.lowlevel.checkpoint()
-        listed: Any = msgspec.Raw(b"[" + b",".join(parts) + b"]")
-        return msgspec.structs.replace(status, clients=listed)
+            return msgspec.json.encode(status)
+        # JSON has no NUL of its own.
+        gap: Any = msgspec.Raw(b"[\0]")
+        head, tail = msgspec.json.encode(msgspec.structs.replace(status, clients=gap)).split(b"\0")
+        unsent, count = bytearray(head), 0
+        clients = iter(self._actions.clients(choice))
+        while count != choice.most:
+            async with self._describing:
+                if not (batch := list(islice(clients, _CLIENTS_AT_ONCE))):
+                    break
+            if part := list(islice(filter(None, batch), choice.most and choice.most - count)):
+                unsent += b"," * bool(count) + msgspec.json.encode(part)[1:-1]
+                count += len(part)
+                if send_ahead is not None:
+                    await send_ahead(unsent)
+                    unsent = bytearray()
+        return bytes(unsent + tail)
 
 
 class AdminServer:
@@ -276,7 +295,7 @@ class AdminServer:
                 del buffer[: end + 1]
                 if await self._requests.stream(line, stream):
                     return
-                answer = await self._requests.answer(line)
+                answer = await self._requests.answer(line, stream.send_all)
                 with trio.fail_after(_IDLE_S):
                     await stream.send_all(answer + b"\n")
             if len(buffer) > REQUEST_BYTES_MAX:

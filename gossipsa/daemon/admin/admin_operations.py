@@ -7,7 +7,9 @@ from gossipsa.findings import Examination
 from gossipsa.status import GatewayStatus, Rehearsal, Unserved
 
 OPERATIONS = {
-    "status": Operation("Returns this gateway's state, with all its clients.", answer=GatewayStatus),
+    "status": Operation(
+        "Returns this gateway's state, with all its clients or the chosen ones.", ("clients",), GatewayStatus
+    ),
     "summary": Operation("Like `status`, but with an empty list of clients.", answer=GatewayStatus),
     "metrics": Operation('Returns `{"text": "..."}` with the metrics in the Prometheus text format.'),
     "offer": Operation(

@@ -6,6 +6,7 @@ from typing import Annotated
 import msgspec
 import trio
 
+from gossipsa.core.inspection.client_choice import ClientChoice
 from gossipsa.daemon.admin.gateway_answers import EVENT_NUMBER_MAX
 from gossipsa.daemon.admin.session_list import SessionSearch
 from gossipsa.errors import GossipsaError
@@ -40,6 +41,8 @@ class Request(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A client's name or address, or a gateway's name; at most 512 characters."""
     since: dict[str, Annotated[int, msgspec.Meta(ge=0, le=EVENT_NUMBER_MAX)]] | None = None
     """By gateway name, the `number` of the last event already seen. Only later events are returned."""
+    clients: ClientChoice | None = None
+    """Which clients to list; all of them if this is not given."""
     alone: bool = False
     """If true, only this gateway answers, and no other is asked."""
     program: str | None = None

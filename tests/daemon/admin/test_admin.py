@@ -120,7 +120,7 @@ async def test_status_of_many_clients_leaves_room_for_others_and_a_summary_names
     path, daemon = tmp_path / "admin.sock", Daemon()
     done = 0
 
-    def statuses() -> Iterator[ClientStatus]:
+    def statuses(_: object) -> Iterator[ClientStatus]:
         nonlocal done
         for number in range(CLIENTS):
             done += 1

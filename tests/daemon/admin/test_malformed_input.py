@@ -181,7 +181,7 @@ ARGUMENTS = {
     "call-back": ("client", "about"),
     "events": ("since", "alone"),
     "restart": ("program",),
-    "status": ("alone",),
+    "status": ("alone", "clients"),
 }
 
 
