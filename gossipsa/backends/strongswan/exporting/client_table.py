@@ -238,16 +238,16 @@ class ClientTable:
         if (found := self._by_spis.get(spis)) is not None:
             found.reauth_at_s = at_s
 
-    def note_lifetimes(self, spis: IkeSpis, listed: Lifetimes) -> tuple[ClientEvent, ...]:
-        """Note the deadlines of an IKE_SA and its CHILD_SAs, and report those of known SAs that are new."""
+    def note_lifetimes(self, spis: IkeSpis, listed: Lifetimes) -> ClientId | None:
+        """Note the deadlines of an IKE_SA and its CHILD_SAs. Return the client if its `report` has news."""
         if (found := self._by_spis.get(spis)) is None:
             self._early.keep(spis, listed)
         elif new := {each.spi for each in listed} - {each.spi for each in found.lifetimes}:
             state = found.state()
             found.lifetimes = merged(found.lifetimes, listed, state)
             if new & spis_in(state):
-                return (self.report(found.id),)
-        return ()
+                return found.id
+        return None
 
     def amend(self, client: ClientId, state: ClientState) -> tuple[ClientEvent, ...]:
         """Replace a client's state with a corrected one that has the same IKE_SAs."""

@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from itertools import islice
 from typing import Literal
 
 import trio
@@ -98,6 +99,8 @@ CLIENTS_A_TURN = 512
 
 _RECONNECT_S = 0.05
 _EXPIRE_S = 0.25
+_ADOPTED_S = 2.0
+"""The deadlines from a listing wait this long. A report would make the core cut an adoption short."""
 _READ_A_TURN = _LISTED_A_TURN = 64
 _MESSAGE_IDS = (MessageType.IKE_MID_INITIATOR, MessageType.IKE_MID_RESPONDER)
 _REKEYS_SINCE = (5, 5, 2)
@@ -221,6 +224,8 @@ class CharonFollower:
         self._forget_successor = forget_successor
         """Gets a new client that has come from a rekey. Returns True if it is not to be reported."""
         self._owed: list[HaMessage] = []
+        self._newly_listed: dict[ClientId, float] = {}
+        """When to report the clients whose deadlines a listing has revealed."""
         self._may_read = trio.Event()
         self._has_session = trio.Event()
         self._overflow_seen = 0
@@ -307,7 +312,8 @@ class CharonFollower:
         async for some in in_turns(tuple(listed.values()), _LISTED_A_TURN):
             for sa in some:
                 self.ikev1.notice(sa)
-                self._take_lifetimes(sa)
+                if client := self._take_lifetimes(sa):
+                    self._newly_listed[client] = trio.current_time() + _ADOPTED_S
                 client = self.table.client_of(sa.spis)
                 if client and not self.table.has_changed(client, since=revision):
                     self._take_listed(client, sa)
@@ -337,9 +343,17 @@ class CharonFollower:
         if sa.reauth_in_s is not None:
             self.table.note_reauth(sa.spis, trio.current_time() + sa.reauth_in_s)
 
-    def _take_lifetimes(self, sa: ListedIkeSa) -> None:
-        if lifetimes := lifetimes_in(sa, now_ns=time.monotonic_ns()):
-            self._emit(self.table.note_lifetimes(sa.spis, lifetimes))
+    def _take_lifetimes(self, sa: ListedIkeSa) -> ClientId | None:
+        lifetimes = lifetimes_in(sa, now_ns=time.monotonic_ns())
+        return self.table.note_lifetimes(sa.spis, lifetimes) if lifetimes else None
+
+    def _report_newly_listed(self) -> None:
+        for client, due_s in tuple(islice(self._newly_listed.items(), CLIENTS_A_TURN)):
+            if due_s > trio.current_time() or self.changing.locked():
+                return
+            del self._newly_listed[client]
+            if self.is_up and self.table.ike_sa_of(client) is not None:
+                self.outbox.put(self.table.report(client))
 
     def _is_borrowed(self, remote: Endpoint | None) -> bool:
         return remote is not None and remote.address in borrowed_addresses(self.segment_count)
@@ -482,6 +496,7 @@ class CharonFollower:
         while True:
             await trio.sleep(_EXPIRE_S)
             self._emit(self.table.expire(now_ns=_now_ns()))
+            self._report_newly_listed()
             for why, count in (self.table.neglected - neglected).items():
                 # Other gateways' liveness probes routinely cause messages about unknown IKE_SAs.
                 if why is not Neglected.UNKNOWN_IKE_SA:
@@ -615,6 +630,7 @@ class CharonFollower:
             self.start_reading()
             self.table.forget_half_open()
             self._owed.clear()
+            self._newly_listed.clear()
             self.resync.due.clear()
         self._from_dead_charon = ()
         self._last_process = life
@@ -665,8 +681,8 @@ class CharonFollower:
         local, remote = endpoint(message, "local"), endpoint(message, "remote")
         is_rekey = name.endswith("-rekey")
         for sa in ike_sas_in(after_rekey(message) if is_rekey else message):
-            if is_rekey or text(message, "up") == "yes":
-                self._take_lifetimes(sa)
+            if (is_rekey or text(message, "up") == "yes") and (client := self._take_lifetimes(sa)):
+                self.outbox.put(self.table.report(client))
             self.ikev1.notice(sa)
             if name == "ike-update" and local is not None and remote is not None:
                 # The HA messages that announce this IKE_SA may still be in the socket.
