@@ -17,7 +17,7 @@ from gossipsa.backends.strongswan.exporting import sweep as _sweep
 from gossipsa.backends.strongswan.exporting.comparison import OTHER_PATH, UNKNOWN_KEYS
 from gossipsa.backends.strongswan.importing.activation import Activator
 from gossipsa.backends.strongswan.importing.import_plan import remote_address_message
-from gossipsa.daemon.features.reauthentication.task import ATTACHMENT, ReauthenticationTask
+from gossipsa.daemon.features.reauthentication.task import ATTACHMENT, GRACE_ATTACHMENT, ReauthenticationTask
 from gossipsa.identifiers import ClientId, Endpoint
 from tests.backends.strongswan import real_charon
 from tests.backends.strongswan.exporting.test_comparison import kernel_sas
@@ -204,13 +204,16 @@ async def test_imported_client_keeps_its_deadline_for_reauthentication(
         await follower.charon.import_clients([copy])
         await follower.charon.activate_clients([ActivateIkeSa(client=copy.client, message_id_initiator=1)])
         deadline_s = int(time.time())
-        attached = {name: {}, copy.client: {ATTACHMENT: deadline_s.to_bytes(8)}}
+        attached = {
+            name: {},
+            copy.client: {ATTACHMENT: deadline_s.to_bytes(8), GRACE_ATTACHMENT: (7).to_bytes(8)},
+        }
 
         async def attach(client: ClientId, key: str, value: bytes) -> None:
             attached[client][key] = value
 
         records = [SimpleNamespace(client=c, state=state, attachment=a.get) for c, a in attached.items()]
-        owned = SimpleNamespace(records=lambda: records, attach=attach)
+        owned = SimpleNamespace(records=lambda: records, attach=attach, listen=lambda _: None)
         clock = "gossipsa.daemon.features.reauthentication.task.is_clock_synchronised"
         monkeypatch.setattr(clock, lambda _: False)
         await ReauthenticationTask(follower.charon, owned).start(nursery)
@@ -220,7 +223,8 @@ async def test_imported_client_keeps_its_deadline_for_reauthentication(
         await follower.until(lambda: "did not reauthenticate as requested" in gateway.log)
         assert requests_of(gateway) == []
         await follower.until(lambda: "sending DELETE for IKE_SA" in gateway.log)
-        assert time.time() >= deadline_s + 5
+        assert time.time() >= deadline_s + 7
         assert (await sa_states(gateway))[state.ike_sa.spis] == "ESTABLISHED"
         assert int.from_bytes(attached[name][ATTACHMENT]) == pytest.approx(deadline_s + 3_600, abs=5)
+        assert int.from_bytes(attached[name][GRACE_ATTACHMENT]) == 5
         nursery.cancel_scope.cancel()
