@@ -76,6 +76,20 @@ def test_ike_sa_keeps_its_short_retransmissions_when_they_are_restored():
     assert_kept(play(f"{PAIR}; {tuned}; {restored}; 32000 sleep c1 +40000"))
 
 
+@pytest.mark.parametrize("tuning", ["4000 180 3", "2000 150 2"])
+def test_extra_rekey_of_an_ike_sa_spares_a_sleeper(tuning):
+    """Without its record, the IKE_SA is rekeyed after 20 s. The client falls asleep just before that."""
+    tuned = f"0 lifetimes c1 rekey_time=400; 0 retransmit {tuning}; 100 charon g1 +800; 0 nostore"
+    restarts = f"{PAIR}; {tuned}; 12000 leave g1 +1000; 12000 leave g2 +1000"
+    awake = play(f"{restarts}; 30000 end")
+    asked_ms = 12_000 + int(
+        1_000 * (times_s(awake, "ike-rekey of")[0] - times_s(awake, "gossipsa-killed")[0])
+    )
+    outcome = play(f"{restarts}; {asked_ms - 300} sleep c1 +60000")
+    assert_kept(outcome)
+    assert outcome.cluster.trace.counts["client-ahead"]
+
+
 @pytest.mark.parametrize("entry", ["load c9 rekey_time=5", "save c1 rekey=5", "retransmit 4000"])
 def test_wrong_edits_are_refused(entry):
     assert "after `load` or `save`" in play(f"g2 c1; 0 lifetimes all; 1 {entry}").problem

@@ -25,3 +25,14 @@ def test_new_key_is_the_way_out_also_if_only_the_end_was_told(hard: bool) -> Non
     reached = PacketLimitReached(outbound_spi=spi, destination=state.ike_sa.remote.address, hard=hard)
     ceilings.packet_limit_reached(reached, now_ns=0)
     assert RekeyChild(client=client, state=state, outbound_spi=spi) in shared.outbox.effects
+
+
+@pytest.mark.parametrize("has_expired", [False, True])
+def test_expired_key_is_not_reported_as_having_reached_its_packet_limit(has_expired):
+    state = make_client_state(Random(1))
+    shared = make_shared(GatewayInstance("me", bytes(16)), peers=AllLive())
+    context, spi = shared.contexts.create(bytes(16), state), state.children[0].outbound_spi
+    context.installed.expired = frozenset([spi] * has_expired)
+    reached = PacketLimitReached(outbound_spi=spi, destination=state.ike_sa.remote.address, hard=True)
+    RaisedCeilings(shared).packet_limit_reached(reached, now_ns=0)
+    assert ("fence-hit" in (getattr(each, "event", "") for each in shared.outbox.effects)) != has_expired
