@@ -8,6 +8,7 @@ import msgspec
 from gossipsa.cli.common.outcomes import describe_failover
 from gossipsa.cli.inspect.status_view import remarks_of
 from gossipsa.core.inspection.outages import MOVING
+from gossipsa.daemon.features.history.entries import simultaneous
 from gossipsa.daemon.health.client_reasons import count_protected
 from gossipsa.daemon.health.conditions import Condition, Reason, Severity
 from gossipsa.daemon.health.gateway_reasons import UP_STATES, reachable_peers
@@ -26,7 +27,7 @@ from gossipsa.status import (
 
 type Level = Literal["well", "warning", "problem"]
 
-_RESULTS_MAX = 20
+_RESULTS_MAX, _LATEST_MAX = 20, 5
 _LEVELS: dict[State, Level] = {State.HEALTHY: "well", State.DEGRADED: "warning", State.CRITICAL: "problem"}
 
 
@@ -85,7 +86,7 @@ class Outlook(msgspec.Struct, frozen=True, kw_only=True):
     title: str
     lines: tuple[Line, ...]
     latest: tuple[Last, ...]
-    """The last failover, and the last planned move if that was later."""
+    """The last failover with those at the same time, and the last planned move if that was later."""
     unserved: tuple[UnservedClient, ...]
     """A sample of the clients that have no owner."""
     gateways: tuple[GatewayView, ...]
@@ -129,14 +130,15 @@ def look_out(
         unchecked=_unchecked(own, silent, not_asked),
         total=total,
     )
-    latest = dict.fromkeys(map(_result, filter(None, (own.last_failover, own.last_move))))
+    latest = simultaneous(own.last_failover, entries)[:_LATEST_MAX] if own.last_failover else []
+    latest += [own.last_move] if own.last_move and own.last_move.planned else []
     return Outlook(
         gateway=own.name,
         mesh=own.identity.mesh,
         level=_LEVELS[health.state],
         title=plain(health.summary),
         lines=tuple(_line(reason, vetoed) for reason in health.reasons),
-        latest=tuple(latest),
+        latest=tuple(map(_result, latest)),
         unserved=_named(reports),
         gateways=tuple(_gateways(statuses, health)),
         addresses=_addresses(statuses),

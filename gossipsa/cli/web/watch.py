@@ -37,7 +37,6 @@ type Ask = Callable[..., dict[str, Any]]
 _INTERVAL_S = 2.0
 _CLIENTS_PER_S = 250
 """How many clients the daemon has to describe for the page, on average."""
-_ENTRIES_S = 5.0
 _TIMELINES_KEPT = 32
 _IDENTITIES_KEPT = 65_536
 _WITH_PORT = re.compile(r"([\d.]+|\[[\da-f:.]+\]):\d+", re.IGNORECASE)
@@ -101,8 +100,6 @@ class MeshWatch:
         self._outlook = SharedAnswer(self._look_out_and_record)
         self._history = History()
         self._entries: tuple[Failover, ...] = ()
-        self._last_entries: object = None
-        self._entries_due_s = 0.0
         self._films = SharedAnswer(self._make_films, self._interval_s)
         self._timelines: list[Film] = []
         self._filmed: tuple[Failover, ...] = ()
@@ -202,10 +199,7 @@ class MeshWatch:
         statuses = [msgspec.convert(answer, GatewayStatus) for answer in answers.answers.values()]
         reports = [msgspec.convert(answer, Unserved) for answer in unserved.result()["answers"].values()]
         self._size = max(sum(status.roles.values()) for status in statuses)
-        last_entries = (statuses[0].last_failover, statuses[0].last_move)
-        if last_entries != self._last_entries or time.monotonic() >= self._entries_due_s:
-            self._entries = msgspec.convert(self._ask("history"), FailoverHistory).entries
-            self._last_entries, self._entries_due_s = last_entries, time.monotonic() + _ENTRIES_S
+        self._entries = msgspec.convert(self._ask("history"), FailoverHistory).entries
         return look_out(
             statuses,
             silent=answers.silent,

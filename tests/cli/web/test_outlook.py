@@ -4,6 +4,7 @@ import msgspec
 
 from gossipsa.cli.web.history import WINDOW_S, History, Sample, sample_of
 from gossipsa.cli.web.outlook import Outlook, look_out
+from gossipsa.daemon.features.history.entries import with_last_entries
 from gossipsa.daemon.health.summary import State, assess
 from gossipsa.status import (
     GatewayStatus,
@@ -108,15 +109,19 @@ def test_partition_between_two_others_is_seen() -> None:
     assert (told.level, told.lines[0].text[:13]) == ("warning", "dublin: is up")
 
 
-def test_planned_move_does_not_hide_the_last_failover() -> None:
-    mesh = ToldMesh(dead=("dublin",))
-    (failover,) = mesh.entries
-    move = msgspec.structs.replace(failover, planned=True, cause="failback")
-    assert [each.planned for each in outlook(mesh, last_failover=failover, last_move=move).latest] == [
-        False,
-        True,
+def test_neither_a_move_nor_a_harmless_failover_hides_lost_clients() -> None:
+    mesh, replace = ToldMesh(dead=("dublin",), held=4), msgspec.structs.replace
+    (costly,) = mesh.entries
+    earlier, harmless = replace(costly, time=1.0, lost=9), replace(costly, time=costly.time + 1, lost=0)
+    entries = [earlier, costly, harmless, replace(harmless, planned=True)]
+    status = with_last_entries(mesh.status("amsterdam"), entries)
+    assert status.last_failover == costly == with_last_entries(status, entries[:3]).last_move
+    shown = look_out([status], silent=(), unserved=(), entries=entries)
+    assert [(each.text[-6:], each.planned) for each in shown.latest] == [
+        ("4 lost", False),
+        ("0 lost", False),
+        ("0 lost", True),
     ]
-    assert len(outlook(mesh, last_failover=failover, last_move=failover).latest) == 1
 
 
 def test_suspected_gateway_that_does_not_answer_is_not_healthy() -> None:

@@ -24,7 +24,7 @@ def test_results_are_the_entries_of_the_history():
     mesh = ToldMesh(dead=("dublin", "edinburgh"), held=2)
     outlook = MeshWatch(mesh.ask).outlook()
     assert [each.text for each in outlook.results] == list(map(describe_failover, mesh.entries))
-    assert outlook.latest == outlook.results[-1:]
+    assert set(outlook.latest) == set(outlook.results)
 
 
 def test_event_names_a_client_that_any_event_has_named():

@@ -1,6 +1,6 @@
 // The web page: polls the server, and shows the health summary, the round-trip times and the playground's buttons.
 import { loadClients, loadFound, showAges } from "./clients.js";
-import { $, OLD_S, clock, duration, get, keepList, make, row, serverNow, write, writeWithCode } from "./dom.js";
+import { $, OLD_S, clock, duration, get, keepList, make, patch, row, serverNow, write, writeWithCode } from "./dom.js";
 import { loadEvents, showResults } from "./events.js";
 import { Film } from "./film.js";
 import { loadHistory } from "./graphs.js";
@@ -73,16 +73,12 @@ function showOutlook() {
     (line, client) => [client.identity || client.client.slice(0, 12), client.remote, client.owner,
       client.detail || WHY[client.why] || client.why].forEach((text, index) => write(line.children[index], text)));
   $("result").hidden = !outlook.latest.length;
-  keepList($("last"), outlook.latest, ([, , isPlanned]) => String(isPlanned), ([, , isPlanned]) => {
-    const heading = make("h2", isPlanned ? "Last planned move " : "Last failover ");
-    heading.append(make("span", "", { className: "quiet" }));
-    const entry = make("div");
-    entry.append(heading, make("p", "", { role: "status" }));
-    return entry;
-  }, (entry, [time, text]) => {
-    write(entry.firstChild.lastChild, `${duration(Math.max(0, serverNow() - time))} ago`);
-    write(entry.lastChild, `${text}.`);
-  });
+  keepList($("last"), Object.entries(Object.groupBy(outlook.latest, ([, , isPlanned]) => (isPlanned ? "planned move" : "failover"))),
+    ([kind]) => kind, () => make("div", undefined, { ariaLive: "polite" }), (part, [kind, results]) => {
+      const heading = make("h2", `Last ${kind}${results.length > 1 ? "s" : ""} `, { ariaLive: "off" });
+      heading.append(make("span", `${duration(Math.max(0, serverNow() - results[0][0]))} ago`, { className: "quiet" }));
+      patch(part, [heading, ...results.map(([, text]) => make("p", `${text}.`))]);
+    });
   showResults(outlook.results);
   showGateways();
   showPaths(outlook.gateways);
@@ -204,7 +200,7 @@ async function act(action, gateway) {
   write($("playground-says"), `${action}: ${gateway} …`);
   try {
     const response = await fetch("playground", { method: "POST", body: JSON.stringify({ action, gateway }) });
-    write($("playground-says"), response.ok ? `${action}: ${gateway}. ${ACTIONS[action] ?? "Done."}` : (await response.json()).error);
+    write($("playground-says"), response.ok ? `${action}: ${gateway}. ${ACTIONS[action] ?? (action === "Start" ? "It joins the mesh in a few seconds." : "Done.")}` : (await response.json()).error);
     await loadActions();
     if (response.ok && action === "Start") starting.add(gateway);
   } catch (error) {

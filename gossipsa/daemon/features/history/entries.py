@@ -87,8 +87,17 @@ def join(accounts: Iterable[Account]) -> tuple[Failover, ...]:
 
 def with_last_entries(status: GatewayStatus, entries: Sequence[Failover]) -> GatewayStatus:
     """Add the last entry to a status, and the last one that was not planned."""
-    unplanned = (each for each in reversed(entries) if not each.planned)
-    return replace(status, last_move=next(reversed(entries), None), last_failover=next(unplanned, None))
+    failover = next((each for each in reversed(entries) if not each.planned), None)
+    # If several gateways have failed together, one that lost nothing must not hide the others.
+    failover = failover and simultaneous(failover, entries)[0]
+    is_move = bool(entries) and entries[-1].planned
+    return replace(status, last_move=entries[-1] if is_move else failover, last_failover=failover)
+
+
+def simultaneous(failover: Failover, entries: Iterable[Failover]) -> list[Failover]:
+    """Return the failovers that began at about the same time as this one, the worst first."""
+    found = (it for it in entries if not it.planned and abs(it.time - failover.time) <= _TOGETHER_S)
+    return sorted(found, key=lambda each: (-each.lost, each.lost_is_complete, -each.time))
 
 
 def _end(group: Iterable[Account]) -> float:
