@@ -159,7 +159,7 @@ class HistoryTask(Task):
                     await self._mark.set(has_clients=has_clients)
             except OSError as error:
                 if not self._has_warned:
-                    logger.warning("cannot write %s: %s; retrying", self._file, error.strerror)
+                    logger.warning("cannot write to %s: %s; retrying", self._file.parent, error.strerror)
                 self._is_unsaved = self._has_warned = True
             else:
                 self._has_warned = False
