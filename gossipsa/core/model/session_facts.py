@@ -7,7 +7,13 @@ from msgspec import Meta
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import Epoch, GatewayName, IpAddress
 from gossipsa.ikev2.identity_text import identity_text
-from gossipsa.ipsec.security_association import ADDRESSES_MAX, Identity, Name
+from gossipsa.ipsec.security_association import (
+    ADDRESSES_MAX,
+    IDENTITY_BYTES_MAX,
+    NAME_CHARACTERS_MAX,
+    Identity,
+    Name,
+)
 from gossipsa.wire.codec import Value
 
 
@@ -38,5 +44,15 @@ class SessionFacts(NamedTuple):
     @classmethod
     def of(cls, record: ClientRecord) -> SessionFacts:
         sa = record.state.ike_sa
-        login = Login(sa.remote_identity, sa.remote_eap_identity, sa.connection, sa.virtual_addresses)
+        # An own record has not passed a decoder, and a stored value beyond its limits would look like damage.
+        login = Login(
+            _bounded(sa.remote_identity),
+            _bounded(sa.remote_eap_identity),
+            sa.connection[:NAME_CHARACTERS_MAX],
+            sa.virtual_addresses[:ADDRESSES_MAX],
+        )
         return cls(login, sa.remote.address, record.owner, record.epoch, record.sequence, record.started_ms)
+
+
+def _bounded(identity: Identity | None) -> Identity | None:
+    return identity and Identity(identity.type, identity.data[:IDENTITY_BYTES_MAX])

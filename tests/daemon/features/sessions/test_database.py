@@ -8,11 +8,13 @@ from contextlib import closing
 import pytest
 from msgspec.structs import replace
 
+from gossipsa.core.model.session_facts import SessionFacts
 from gossipsa.daemon.admin.session_list import SessionSearch
 from gossipsa.daemon.features.sessions.database import Change, Database, SessionLogError
 from gossipsa.daemon.features.sessions.messages import HELD, Find
 from gossipsa.daemon.features.sessions.names import wanted_names
 from gossipsa.ipsec.security_association import Identity
+from tests.daemon.events.test_login_events import STATE, WHOLE
 from tests.daemon.features.sessions.test_entries import A1, LOGIN, served
 
 
@@ -48,6 +50,14 @@ def test_certificate_is_found_by_its_common_name_and_without_spaces(tmp_path):
     database, name = opened(tmp_path), bytes.fromhex("3018 310a3008060355040a0c0158 310a300806035504030c0179")
     database.write([Change(served(A1, 1, login=replace(LOGIN, ike_identity=Identity(9, name))), 1, None)], {})
     assert [found(database, user=each) for each in ("y", "O=X,CN=y", "X")] == [[0], [0], []]
+
+
+def test_overlong_name_does_not_damage_the_log(tmp_path):
+    ike_sa = replace(STATE.ike_sa, remote_identity=Identity(2, b"x" * 60_000), connection="c" * 999)
+    login = SessionFacts.of(replace(WHOLE, state=replace(STATE, ike_sas=(ike_sa,)))).login
+    database = opened(tmp_path)
+    database.write([Change(served(A1, 1, login=login), 1, None)], {})
+    assert database.fetch([bytes(16)])[0].login.identity.startswith("xxx")
 
 
 def test_next_instance_closes_the_rows_at_their_owners_last_sign_of_life(tmp_path):
