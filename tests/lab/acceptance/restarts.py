@@ -60,7 +60,7 @@ def _observe(mesh: Mesh, gateway: Gateway, action: Callable[[], object]) -> dict
         logs, journal = "".join(each.log() for each in mesh.clients), gateway.journal()
         return {
             "logins": logs.count("established between"),
-            "rekeys": logs.count("parsed CREATE_CHILD_SA request"),
+            "rekeys": logs.count("inbound CHILD_SA"),
             "adopted": journal.count("client-adopted"),
             "discarded": journal.count("the restart store is discarded"),
         }
