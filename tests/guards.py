@@ -37,6 +37,8 @@ GUARDS = {
     ),
     "Keys": (
         "tests/daemon/test_secrecy.py",
+        "tests/daemon/state/test_restart_store.py::test_memory_is_locked_and_only_for_root",
+        "tests/daemon/state/test_restart_store.py::test_segment_of_another_user_gets_no_keys",
         "tests/ikev2/test_message.py::test_keys_do_not_show_in_repr",
         "tests/backends/strongswan/ha/test_ha_codec.py::test_secrets_do_not_show_in_a_message",
         "tests/daemon/admin/test_admin.py::test_socket_is_its_owners_alone_and_goes_with_the_daemon",

@@ -51,3 +51,8 @@ def test_stale_store_costs_no_session(meanwhile):
 )
 def test_inherited_record_revives_no_session(faults):
     events_of(f"{LAN}; {faults}", Fate.TERMINATED)
+
+
+def test_termination_behind_a_partition_holds_after_a_restart_of_the_new_owner():
+    faults = "500 unplug g1 +12000; 4000 kill g2 +1000; 7000 oneway g2 c1 ike +3000; 7500 terminate c1 force"
+    events_of(f"g2 c1; 0 service lan; {faults}", Fate.TERMINATED)
