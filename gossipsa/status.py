@@ -613,7 +613,8 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     last_move: Failover | None = None
     """The last entry of the failover history, planned or not; None if there is none."""
     last_failover: Failover | None = None
-    """The last entry that was not planned; None if there is none."""
+    """The last entry that was not planned; None if there is none. Of gateways that failed together, it is
+    about the one that lost the most clients."""
     armed: dict[str, int] = {}
     """By owner, the copies for which this gateway has prepared the kernel's messages."""
     unrepaired: tuple[str, ...] = ()

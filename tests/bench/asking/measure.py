@@ -201,5 +201,9 @@ def _get(host: str, path: str) -> None:
     response = connection.getresponse()
     body = response.read()
     connection.close()
-    if response.status != 200:
+    if response.status == 504:
+        # The page's query to the daemon is still running.
+        time.sleep(0.1)
+        _get(host, path)
+    elif response.status != 200:
         raise BenchError(f"{path}: {body[:200]!r}")
