@@ -91,7 +91,7 @@ class LogConfiguration:
     file, rename it: gossipsa creates a new one."""
     session_days: int = _SESSION_DAYS
     """How many days the session log keeps a session after its end. With 0, this gateway keeps no session
-    log, and deletes the one that it has. See docs/monitoring.md."""
+    log, and deletes the one that it has. See docs/monitoring.md#why-did-a-session-end."""
 
 
 def _take_log(table: ConfigTable) -> LogConfiguration:

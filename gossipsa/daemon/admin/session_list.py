@@ -34,7 +34,7 @@ class SessionSearch(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     """How many sessions to return, at most 10,000. Those that started last are chosen."""
 
 
-class SessionLeg(msgspec.Struct, frozen=True, kw_only=True):
+class SessionLeg(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """A part of a session in which its gateway and remote address stayed the same."""
 
     time: float
@@ -45,7 +45,7 @@ class SessionLeg(msgspec.Struct, frozen=True, kw_only=True):
     """The client's outer address."""
 
 
-class LoggedSession(msgspec.Struct, frozen=True, kw_only=True):
+class LoggedSession(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """One session, from login to end, combined from the logs of all gateways that answered."""
 
     client: str
