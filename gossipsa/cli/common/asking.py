@@ -23,7 +23,8 @@ ADMIN_SOCKET = Path("/run/gossipsa/admin.sock")
 """Both repeat `config.py`, because importing that module would load most of the daemon."""
 
 _EXAMINATION_S = 45.0
-"""The daemon's checks wait up to 5 s each for charon, the kernel and FRR, and the host may be overloaded."""
+"""The daemon's checks wait up to 5 s each for charon, the kernel and FRR, and the host may be overloaded. A
+rehearsal examines every client."""
 _PRINTS_JSON = ContextVar("prints_json", default=False)
 
 
@@ -66,7 +67,7 @@ def ask(config: Path, op: str, **arguments: object) -> dict[str, Any]:
     Answers contain texts from clients and other gateways. Control characters in them are escaped here, for
     all commands and the web page, so that no such text can control the terminal or start a line of its own.
     """
-    within_s = _EXAMINATION_S if op == "doctor" else TIMEOUT_S
+    within_s = _EXAMINATION_S if op in ("doctor", "rehearse") else TIMEOUT_S
     answer = ask_daemon(admin_socket(config), {"op": op, **arguments}, within_s=within_s)
     # The answer to `metrics` is one text of many lines, whose labels the daemon has escaped.
     if op != "metrics" and not _PRINTS_JSON.get() and not _is_plain(answer):

@@ -200,6 +200,10 @@ class Inspection:
         """Return the records of all clients that this gateway owns. They contain key material."""
         return [owned.record for owned in self._replicator.owned()]
 
+    def owned_clients(self) -> tuple[ClientId, ...]:
+        """Return the clients that this gateway owns."""
+        return self._replicator.clients()
+
     def virtual_addresses(self) -> tuple[KeysView[bytes], KeysView[bytes]]:
         """Return live views of the packed virtual IPs of own clients, and of copies."""
         return self._replicator.index.by_address.keys(), self._store.by_address.keys()

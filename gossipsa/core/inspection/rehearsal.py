@@ -69,23 +69,23 @@ class FailoverRehearsal:
 
     def why_unprotected(self, owned: OwnedRecord) -> str:
         """Return why an own client would not fail over now, as `keyword: detail`; empty if it would."""
+        return self._why_unprotected(owned, self._able(owned))
+
+    def _why_unprotected(self, owned: OwnedRecord, able: Sequence[GatewayInstance]) -> str:
         if owned.obstacle() is not None:
             return next(owned.refusals[each] for each in owned.record.replicas if each in owned.copies)
         if reason := self._protection.obstacle(owned):
             return reason
-        address, able = owned.record.state.ike_sa.local.address, self._able(owned)
+        address = owned.record.state.ike_sa.local.address
         # A standby that could hold the client's service address leaves the client to its holder.
-        if (
-            self._protection is not None
-            and able
-            and all(self._places.can_hold(it.gateway, address) for it in able)
-        ):
+        if able and all(self._places.can_hold(it.gateway, address) for it in able):
             if unable := self._protection.unable_next_holder(owned):
                 refusals = (why for replica, why in owned.refusals.items() if replica.gateway == unable)
                 return next(refusals, _NOT_CHECKED)
             if self._protection.stays_here(address):
                 return f"{NO_COPY}: no standby would take over {address}; undrain or repair one"
-        if (standby := self.standby(owned)) is not None:
+        if able:
+            standby = able[0].gateway
             if any(
                 replica.gateway == standby and owned.is_endangered_at(replica) for replica in owned.copies
             ):
@@ -142,7 +142,7 @@ class FailoverRehearsal:
             owned = self._replicator.get(client)
             if owned is not None:
                 able, is_unproven = self._able(owned), False
-                if reason := self.why_unprotected(owned):
+                if reason := self._why_unprotected(owned, able):
                     reason = NO_COPY if reason.startswith(NO_COPY) else IneligibleReason.of(reason).value
                     left[reason] += 1
                 else:

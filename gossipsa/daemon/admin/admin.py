@@ -230,9 +230,10 @@ class AdminRequests:
             if part := list(islice(filter(None, batch), choice.most and choice.most - count)):
                 unsent += b"," * bool(count) + msgspec.json.encode(part)[1:-1]
                 count += len(part)
-                if send_ahead is not None:
-                    await send_ahead(unsent)
-                    unsent = bytearray()
+            if send_ahead is not None:
+                # A space keeps the reader from timing out during a long search.
+                await send_ahead(unsent or bytearray(b" "))
+                unsent = bytearray()
         return bytes(unsent + tail)
 
 

@@ -33,7 +33,9 @@ async def test_the_parts_of_a_list_with_gaps_make_one_answer(most):
         parts.append(bytes(part))
 
     parts.append(await requests_for(clients).answer(line, send))
-    assert b"".join(parts) == await requests_for(clients).answer(line)
+    assert json.loads(b"".join(parts)) == json.loads(await requests_for(clients).answer(line))
+    assert all(parts)
+    assert most is not None or len(parts) > len(clients) / 64
     assert msgspec.json.decode(b"".join(parts), type=GatewayStatus).clients == (STATUS.clients * 4)[:most]
     assert max(part.count(b'"epoch"') for part in parts) <= 64
 
