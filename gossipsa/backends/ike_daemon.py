@@ -16,7 +16,6 @@ from gossipsa.core.model.inputs import (
     CapabilitiesChanged,
     ClientChanged,
     ClientDeleted,
-    DeleteWasBegun,
     IkeDaemonStarted,
     IkeDaemonStopped,
     IkeFrozen,
@@ -35,7 +34,6 @@ IkeDaemonEvent = (
     | CapabilitiesChanged
     | IkeFrozen
     | TerminationsFound
-    | DeleteWasBegun
 )
 
 

@@ -4,13 +4,15 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NoReturn
 
+from msgspec.structs import replace
+
 from gossipsa.backends.decoys import with_decoy_keys
 from gossipsa.backends.ike_daemon import ActivateIkeSa, Answer, IkeDaemon, ImportClient
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.memory.sad import Operation
 from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE
-from gossipsa.core.model.inputs import ClientDeleted, Deletion, TerminationsFound
+from gossipsa.core.model.inputs import ClientDeleted, TerminationsFound
 from gossipsa.errors import ClientNotHeldError, IkeDaemonError, IkeDaemonUnavailableError
 from gossipsa.identifiers import BootId, ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa
@@ -142,22 +144,28 @@ class SimulatedIkeAdapter(IkeDaemon):
             if known.state != each.state:
                 self._changed_unseen.append(known)
         self._drop_unfinished_imports()
-        unseen = self._host.deleted_unseen
-        forced = tuple(each.state.ike_sa.spis for each in unseen if Deletion.FORCED in (each.unseen or ()))
-        if forced and self._host.process is not None:
-            self._host.process.feed(TerminationsFound(forced))
+        if daemon is not None:
+            self.report_unrecorded()
         return tuple(held)
 
     def _report_if_deleted(self, absent: ImportClient) -> None:
-        for known in self._host.deleted_unseen:
+        for known in self._host.deleted_unseen if self._host.ike_daemon else ():
             if known.session.knows(absent.state.ike_sa.spis) and self._host.process is not None:
                 self._host.deleted_unseen.remove(known)
-                event = ClientDeleted(absent.client)
-                if known.unseen is not None:
-                    how, at_ns = known.unseen
-                    event = ClientDeleted(absent.client, how, max(1, self._host.clock.now_ns - at_ns))
-                self._host.process.feed(event)
+                self._host.process.feed(self._as_read(known, absent.client))
                 return
+
+    def report_unrecorded(self) -> None:
+        """Report the rest of the backlog's deletions. Only a running IKE daemon's backlog can be read."""
+        while self._host.deleted_unseen and self._host.process is not None:
+            known = self._host.deleted_unseen.pop(0)
+            states, event = filter(None, (known.told, known.state)), self._as_read(known, known.client)
+            ike_sas = tuple(dict.fromkeys(state.ike_sa.spis for state in states))
+            self._host.process.feed(TerminationsFound(ike_sas, event.how, event.age_ns))
+
+    def _as_read(self, known: DaemonSession, client: ClientId) -> ClientDeleted:
+        assert known.deleted is not None
+        return replace(known.deleted, client=client, age_ns=self._host.clock.now_ns - known.deleted_ns)
 
     def terminate(self, client: ClientId) -> None:
         if (known := self._find(client)) is not None and self._host.ike_daemon and not self._is_behind:
@@ -166,6 +174,7 @@ class SimulatedIkeAdapter(IkeDaemon):
     def report_after_adoption(self) -> None:
         """Report what changed while gossipsa was down, and the clients of which it found no record."""
         changed, self._changed_unseen = self._changed_unseen, []
+        self._host.read_backlog = self.report_unrecorded
         daemon = self._host.ike_daemon
         if daemon is None:
             return

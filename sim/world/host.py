@@ -20,7 +20,6 @@ from gossipsa.core.model.effects import AddressEffect, FreezeIke, Report
 from gossipsa.core.model.ends import SessionEnd
 from gossipsa.core.model.inputs import (
     AddressProbeReceived,
-    DeleteWasBegun,
     EndsRestored,
     EspSample,
     HeardOfTicket,
@@ -163,6 +162,9 @@ class Host:
         self.ends: tuple[SessionEnd, ...] = ()
         """The ended sessions, as stored on disk."""
         self.restart_store = SimulatedRestartStore()
+        self._unconfirmed: list[DaemonSession] = []
+        self.read_backlog: Callable[[], None] | None = None
+        """Set once gossipsa has looked for its clients."""
         self.deleted_unseen: list[DaemonSession] = []
         """The clients whose deletions wait in the supervisor's HA socket."""
         self.is_drained = False
@@ -375,8 +377,11 @@ class Host:
         """Kill gossipsa only."""
         if self.process is not None:
             self.process.kill()
-            self.process = None
+            self.process = self.read_backlog = None
             self._world.break_streams(self)
+            for known in self.deleted_unseen:
+                if known.deleted and known.deleted.how is not inputs.Deletion.SHUTDOWN:
+                    known.deleted = inputs.ClientDeleted(known.client, inputs.Deletion.UNSEEN)
             self._broke("gossipsa-killed")
 
     def start_ike_daemon(self) -> None:
@@ -406,6 +411,8 @@ class Host:
         if self.process is not None:
             self.note_ike_daemon(inputs.IkeDaemonStarted(resumed=False))
             self._feed_soon(inputs.IkeDaemonStarted(resumed=False))
+        if self.read_backlog is not None:
+            self.read_backlog()
 
     def kill_ike_daemon(self) -> None:
         """Kill the IKE daemon only. The kernel keeps forwarding."""
@@ -413,8 +420,8 @@ class Host:
             return
         self.ike_daemon.stop()
         self.ike_daemon = self._awaits_ike_daemon = None
-        for known in self.deleted_unseen:
-            known.unseen = None
+        while self._unconfirmed:
+            self._report_deletion(self._unconfirmed.pop(0))
         self._broke("ike-daemon-killed")
         if self.process is not None:
             self._feed_soon(inputs.IkeDaemonStopped())
@@ -694,22 +701,34 @@ class Host:
     def client_deleted(self, daemon_session: DaemonSession) -> None:
         self.note(f"client-deleted {daemon_session.name}")
         self._world.observe(ClientForgotten(client=daemon_session.name, gateway=self.name))
-        if self.process is not None and daemon_session.follower == self.process.boot:
-            how, is_premature = daemon_session.deletion, daemon_session.is_premature
-            self._feed_soon(inputs.ClientDeleted(daemon_session.client, how, is_premature=is_premature))
-            if daemon_session.was_deleting:
-                self._feed_soon(DeleteWasBegun(daemon_session.state.ike_sa.spis))
+        if daemon_session.deleted and daemon_session.deleted.how is inputs.Deletion.SHUTDOWN:
+            # The adapter waits in vain for charon to answer a command.
+            self._unconfirmed.append(daemon_session)
         else:
-            self.deleted_unseen.append(daemon_session)
-            if daemon_session.has_sent_delete or daemon_session.is_prompt:
-                daemon_session.unseen = daemon_session.deletion, self.clock.now_ns
+            self._report_deletion(daemon_session)
+
+    def _report_deletion(self, known: DaemonSession) -> None:
+        assert known.deleted is not None
+        if self.process is not None and known.follower == self.process.boot:
+            self._feed_soon(known.deleted)
+            return
+        if self.process is None and known.deleted.how is not inputs.Deletion.SHUTDOWN:
+            known.deleted = inputs.ClientDeleted(known.client, inputs.Deletion.UNSEEN)
+        self.deleted_unseen.append(known)
+
+    def shut_down_ike_daemon(self, *, is_announced: bool = True) -> None:
+        """Stop the IKE daemon in good order. Without the stop marker, its whole backlog may be the shutdown."""
+        if self.ike_daemon is not None:
+            self.ike_daemon.shut_down()
+        for known in () if is_announced else self.deleted_unseen:
+            known.deleted = inputs.ClientDeleted(known.client, inputs.Deletion.SHUTDOWN)
+        self.kill_ike_daemon()
 
     def complete_deletion(self, known: DaemonSession) -> None:
         """Do what gossipsa's strongSwan adapter does if it lists an IKE_SA with a pending DELETE."""
         daemon = self.ike_daemon
-        if known.session.is_deleting and daemon is not None and not daemon.is_behind:
-            # For a session without a record, the adapter only notes the DELETE, and charon completes it.
-            known.unseen = inputs.Deletion.PENDING, self.clock.now_ns
+        is_followed = self.process is not None and known.follower == self.process.boot
+        if is_followed and known.session.is_deleting and daemon is not None and not daemon.is_behind:
             daemon.terminate(known)
 
     @property

@@ -12,8 +12,8 @@ from gossipsa.backends.kernel.client_sas import child_sas
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.strongswan.exporting.client_table import client_id_of
 from gossipsa.backends.strongswan.exporting.comparison import UNKNOWN_KEYS
-from gossipsa.backends.strongswan.exporting.open_requests import OVERDUE_S, PATIENCE_S
-from gossipsa.core.model.inputs import Deletion
+from gossipsa.core.model.end_reasons import EndReason
+from gossipsa.core.model.inputs import ClientDeleted, Deletion
 from gossipsa.identifiers import BootId, ClientId, Endpoint
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import Header, decode_header
@@ -21,7 +21,7 @@ from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis, Uncarried
 from gossipsa.ipsec.traffic_selector import Network
-from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS, VirtualClock
+from sim.engine.virtual_clock import MILLISECOND_NS, VirtualClock
 from sim.world import negotiation
 from sim.world.habits import Habits
 from sim.world.ike_session import CHARON_WAITS_NS, IkeSession
@@ -68,21 +68,23 @@ class DaemonSession:
         """The gossipsa instance that tracks this session. No other instance understands its events."""
         self.untold_spis: frozenset[int] = frozenset()
         """Inbound SPIs of the CHILD_SAs that predate the follower, which therefore does not know them."""
-        self.deletion = Deletion.CLOSED
-        self.is_premature = False
-        """True if the session was deleted while an open request was too young to time out."""
-        self.has_sent_delete = False
-        """True if a forced deletion has sent its DELETE."""
+        self.deleted: ClientDeleted | None = None
+        """What gossipsa's strongSwan adapter reports of the deletion, if it gets charon's event."""
+        self.deleted_ns = 0
         self.was_deleting = False
         """True if a DELETE was in flight or queued when the last message arrived."""
-        self.is_prompt = False
-        """True while the daemon handles a request, or a response that is not overdue."""
-        self.unseen: tuple[Deletion, int] | None = None
-        """How and when the running daemon has deleted the session, while no gossipsa followed it."""
+        self.is_responding = False
+        """True if the last message was a response."""
         self.old_keys: frozenset[int] | None = None
         """After an adoption: the outbound SPIs that an earlier instance or a record has had."""
         self.has_told_addresses = True
         """False until the virtual IP of a new client has been reported."""
+
+    def cause_of_message(self, otherwise: Deletion) -> Deletion:
+        """Return the cause of a deletion that the last message has brought about."""
+        if not self.was_deleting:
+            return otherwise
+        return Deletion.ACKNOWLEDGED if self.is_responding else Deletion.TERMINATED
 
     @property
     def state_told(self) -> ClientState:
@@ -213,7 +215,7 @@ class SimulatedIkeDaemon:
         The client sends INITIAL_CONTACT (RFC 7296 section 2.4), so its older IKE_SAs are deleted.
         """
         for known in [known for known in self._sessions if known.name == name]:
-            self._delete(known.session)
+            self._delete(known.session, Deletion.DROPPED, EndReason.REPLACED)
         state = negotiation.new_client_state(
             client=name,
             local=local,
@@ -282,23 +284,19 @@ class SimulatedIkeDaemon:
                 self.session_moved(known.session, source)
                 self.session_changed(known.session)
 
-    def terminate(self, known: DaemonSession) -> None:
+    def terminate(self, known: DaemonSession, how: Deletion = Deletion.TERMINATED) -> None:
         """Send a Delete, and drop the client without waiting for its answer."""
-        if known.session.is_deleting:
-            known.deletion = Deletion.PENDING
-        else:
+        if not known.session.is_deleting:
             # Behind another request, the Delete is never sent.
-            known.has_sent_delete = not known.session.is_asking
-            known.deletion = Deletion.FORCED if known.has_sent_delete else Deletion.TIMEOUT
-            if (asked_ns := known.session.asked_ns) is not None and self._waits_ns == CHARON_WAITS_NS:
-                open_s = (self._clock.now_ns - asked_ns) / SECOND_NS
-                if open_s < OVERDUE_S:
-                    known.deletion = Deletion.FORCED
-                known.is_premature = OVERDUE_S <= open_s < PATIENCE_S
             known.session.dismiss()
         # A DELETE that cannot be encrypted has deleted the session already.
         if known in self._sessions:
-            self._delete(known.session)
+            self._delete(known.session, how)
+
+    def shut_down(self) -> None:
+        """Delete all clients, as charon does before it exits."""
+        for known in tuple(self._sessions):
+            self.terminate(known, Deletion.SHUTDOWN)
 
     def forget(self, known: DaemonSession) -> None:
         """Drops a client without telling it."""
@@ -328,11 +326,8 @@ class SimulatedIkeDaemon:
                 self._refuse(header, source, destination)
             return
         if (known := self._with_ike_sa(header)) is not None:
-            asked_ns = known.session.asked_ns if header.is_response else self._clock.now_ns
-            known.is_prompt = asked_ns is not None and self._clock.now_ns - asked_ns < OVERDUE_S * SECOND_NS
-            known.was_deleting = known.session.is_deleting
+            known.was_deleting, known.is_responding = known.session.is_deleting, header.is_response
             known.session.receive(header, data, source)
-            known.is_prompt = False
 
     # The `SessionOwner` interface.
 
@@ -370,19 +365,23 @@ class SimulatedIkeDaemon:
             self._kernel.move_sa(old_inbound.id, inbound)
 
     def session_dismissed(self, session: IkeSession) -> None:
-        self._delete(session)
+        self._delete(session, self._of(session).cause_of_message(Deletion.CLIENT))
 
     def session_gave_up(self, session: IkeSession) -> None:
         # Like charon, consider the peer dead and delete all its SAs.
-        self._of(session).deletion = Deletion.TIMEOUT
-        self._delete(session)
+        self._delete(session, Deletion.TERMINATED if session.has_dismissed else Deletion.TIMEOUT)
 
     def session_confused(self, session: IkeSession) -> None:
         self._world.client_dismissed(self._of(session))
-        self._delete(session)
+        self._delete(session, self._of(session).cause_of_message(Deletion.DROPPED))
 
-    def _delete(self, session: IkeSession) -> None:
+    def _delete(self, session: IkeSession, how: Deletion, reason: EndReason | None = None) -> None:
         known = self._of(session)
+        if how is not Deletion.SHUTDOWN and session.is_deleting:
+            # charon's event lists the DELETE, whatever has completed the deletion.
+            how, reason = how if how is Deletion.ACKNOWLEDGED else Deletion.TERMINATED, None
+        known.deleted = ClientDeleted(known.client, how, 0, reason, session.has_sent_delete)
+        known.deleted_ns = self._clock.now_ns
         for child in session.state.children:
             self.remove_child(session, child)
         self.forget(known)

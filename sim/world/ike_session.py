@@ -156,6 +156,8 @@ class IkeSession:
         """A CHILD_SA that serves as the template for new ones."""
         self.abandoned_ns = 0
         """The last transmission of the request that was given up."""
+        self.has_dismissed = False
+        """True if a DELETE was in flight or queued then."""
         self.rekeying_since_ns: int | None = None
         """When our CREATE_CHILD_SA request was first sent, if one is in flight."""
 
@@ -175,6 +177,10 @@ class IkeSession:
     @property
     def _own_waits_ns(self) -> Sequence[int]:
         return _ANDROID_WAITS_NS if Quirk.ANDROID in self.quirks else self._waits_ns
+
+    @property
+    def has_sent_delete(self) -> bool:
+        return self._in_flight is not None and self._in_flight.request.deletes_ike_sa
 
     @property
     def is_deleting(self) -> bool:
@@ -683,7 +689,7 @@ class IkeSession:
             return
         waits_ns = self._own_waits_ns
         if in_flight.sendings == len(waits_ns):
-            self.abandoned_ns = in_flight.sent_ns[-1]
+            self.abandoned_ns, self.has_dismissed = in_flight.sent_ns[-1], self.is_deleting
             self._finish()
             self._owner.session_gave_up(self)
             self._next()

@@ -59,7 +59,6 @@ NOT_DECODERS = {
     "gossipsa.cli.authority.issuing:read_own_trust_list": "calls `read_trust_list`, which has a target",
     "gossipsa.ipsec.cipher_suite:CipherSuite.open": "decodes nothing",
     "gossipsa.backends.memory.sad:MemorySad.open_inbound": "only looks an SA up",
-    "gossipsa.core.failover.ends.last_messages:LastMessages.hear": "only stores a message",
     "gossipsa.backends.kernel.xfrm.codec.uapi:unpack_address": "takes 16 bytes that a struct has cut out",
     "gossipsa.backends.kernel.xfrm.codec.uapi:StructField.decode_from": "used by tests to read back",
     "gossipsa.backends.kernel.xfrm.codec.uapi:ReplayStateEsnField.decode_from": "used by tests to read back",

@@ -19,7 +19,7 @@ from typing import Any
 import msgspec
 
 from gossipsa.core.model.effects import Effect
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.inputs import Deletion, Input
 from gossipsa.identifiers import Secret
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
@@ -27,12 +27,19 @@ from tests.releases.earlier_release import LATEST, made_once
 
 RENAMED: dict[str, str] = {
     "ClientRecord.found_ike_sa": "adopted_ike_sa",
+    "DatedEnd.is_closed": "is_unexplained",
     "Ownership.obeyed": "last_confirmed",
     "PinholeKeepaliveReceived.knock": "keepalive",
 }
 """The release's name of a class or field, and today's: `"Old": "New"`, or `"Old.field": "new_field"`.
 
 A parameter of `Gateway` counts as its field. Empty the table after a release."""
+_DELETIONS = dict.fromkeys(Deletion, "closed") | {
+    Deletion.TERMINATED: "forced",
+    Deletion.SHUTDOWN: "forced",
+    Deletion.TIMEOUT: "timeout",
+}
+"""What the release's driver reported for each cause."""
 OURS, THEIRS = "gossipsa", "gossipsa_latest"
 
 _IMPORT = re.compile(r"^(\s*(?:from|import) )gossipsa\b", re.MULTILINE)
@@ -103,7 +110,7 @@ def translated(value: Any, to: str) -> Any:
     if isinstance(value, dict):
         return {translated(key, to): translated(item, to) for key, item in value.items()}
     if isinstance(value, Enum):
-        return _known(type(value), to)(value.value)
+        return _known(type(value), to)(_DELETIONS.get(value, value.value))
     return _known(type(value), to)(value) if type(value).__name__ == Secret.__name__ else value
 
 

@@ -20,7 +20,13 @@ from tests.authorities import old_trust_list
 from tests.releases.earlier_cores import OURS, THEIRS, classes_named, counterpart, latest_on, shared_fields
 from tests.releases.simulated_upgrade import upgrade
 
-DELETED = {"StartForwarding", "ForwardingStarted", "FreezeIke.hidden"}
+DELETED = {
+    "StartForwarding",
+    "ForwardingStarted",
+    "FreezeIke.hidden",
+    "DeleteWasBegun",
+    "ClientDeleted.is_premature",
+}
 """The classes and fields of the release's interface that today's core has no use for."""
 
 

@@ -84,34 +84,73 @@ def test_termination_of_a_sleeper_holds_as_a_long_partition_ends(how):
     assert judge(parse_schedule(f"g2 c1; 0 service sites; {faults}"), 31)[0].fates == {"c1": Fate.TERMINATED}
 
 
-def test_termination_holds_if_gossipsa_is_down_and_a_takeover_crosses_it():
-    faults = "9629 divide g1|g2,c1 +1100; 10081 hang g2 +1429; 10232 kill g1 +1400"
-    schedule = parse_schedule(f"g2 c1; {faults}; 11546 terminate c1 force everywhere")
-    assert judge(schedule, 1799118223)[0].fates == {"c1": Fate.TERMINATED}
+def delete_while_down(how, *, at_s, then, mesh, is_asleep=False):
+    """gossipsa is down on the owner, which is then cut off, so that the standby takes over."""
+    sleep = "; 0 sleep c1 +20000" * is_asleep
+    run = begin(f"{mesh}{sleep}; 200 kill g1 +16000; 500 unplug g1 +15000", until_s=26)
+    run.advance(int(at_s * S))
+    host = run.stage.cluster.hosts["g1"]
+    [known] = daemon = host.ike_daemon
+    if how == "terminate":
+        daemon.terminate(known)
+    elif how == "timeout":
+        daemon.session_gave_up(known.session)
+    if then == "crash":
+        host.kill_ike_daemon()
+    elif then:
+        host.shut_down_ike_daemon(is_announced=then == "stop")
+    if then:
+        host.start_ike_daemon()
+    return run
+
+
+@pytest.mark.parametrize("then", ["", "crash", "stop"])
+@pytest.mark.parametrize("mesh", [CLIENT, LAN], ids=["redirect", "lan"])
+def test_deletion_while_gossipsa_is_down_counts_if_it_precedes_the_takeover(mesh, then):
+    run = delete_while_down("terminate", at_s=0.52, then=then, mesh=mesh)
+    run.stage.cluster.clients["c1"].is_terminated = True
+    assert fate_of(run) is Fate.TERMINATED
 
 
 @pytest.mark.parametrize(
-    ("at_s", "is_shutdown", "fate"),
-    [(3, False, Fate.TERMINATED), (3, True, Fate.SERVED), (14, False, Fate.SERVED)],
+    ("mesh", "is_asleep"), [(LAN, False), (LAN, True), (ROUTE, False)], ids=["lan", "lan-asleep", "route"]
 )
-def test_deletion_while_gossipsa_is_down_counts_unless_it_is_stale_or_a_shutdown(at_s, is_shutdown, fate):
-    run = begin(f"{CLIENT}; 200 kill g1 +16000; 500 unplug g1 +15000", until_s=22)
-    run.advance(at_s * S)
-    cluster = run.stage.cluster
-    host = cluster.hosts["g1"]
-    host.ike_daemon.terminate(*host.ike_daemon)
-    cluster.clients["c1"].is_terminated = fate is Fate.TERMINATED
-    if is_shutdown:
-        host.kill_ike_daemon()
-        host.start_ike_daemon()
-    assert fate_of(run) is fate
+@pytest.mark.parametrize(
+    ("how", "at_s", "then"),
+    [
+        ("", 0.52, "stop"),
+        ("", 0.52, "signal"),
+        ("", 6, "stop"),
+        ("timeout", 6, ""),
+        ("timeout", 14, "crash"),
+        ("terminate", 14, ""),
+    ],
+)
+def test_no_shutdown_or_late_deletion_in_the_backlog_ends_a_moved_session(how, at_s, then, mesh, is_asleep):
+    assert (
+        fate_of(delete_while_down(how, at_s=at_s, then=then, mesh=mesh, is_asleep=is_asleep)) is Fate.SERVED
+    )
 
 
-def restarted_alone(*faults):
+@pytest.mark.parametrize("then", ["stop", "signal"])
+def test_shutdown_in_the_backlog_leaves_a_sleeper_to_the_standby_that_waits_for_it(then):
+    assert fate_of(delete_while_down("", at_s=6, then=then, mesh=ROUTE, is_asleep=True)) is Fate.SERVED
+
+
+def test_session_that_was_terminated_before_charon_died_ends_when_gossipsa_is_back():
+    faults = (
+        "500 leave g2 +5482; 800 sleep c2 +7844; 1200 terminate c2 force everywhere; 2400 charon g2 +3920"
+    )
+    outcome, _ = judge(parse_schedule(f"g2 c2; 0 service lan; {faults}"), 1800100059)
+    assert outcome.violation is None
+    assert outcome.fates == {"c1": Fate.SERVED, "c2": Fate.TERMINATED}
+
+
+def restarted_alone(*faults, store):
     """The owner's gossipsa restarts while it reaches no replica. The other clients must not notice."""
     cuts = ("1000 cutoff g1 mesh +11000", "1000 cutoff g1 stream +11000", "2000 kill g1 +1000")
     ordered = sorted((*cuts, *faults), key=lambda fault: int(fault.split()[0]))
-    return "; ".join(("g2 c3; 0 service lan", *ordered))
+    return "; ".join(("g2 c3; 0 service lan" + "; 0 nostore" * (not store), *ordered))
 
 
 ADDRESS_MOVES = "8500 cutoff g1 all +5000"
@@ -128,15 +167,16 @@ ADDRESS_MOVES = "8500 cutoff g1 all +5000"
     ],
     ids=["unlisted", "unlisted-quit", "rekey-not-replicated", "rekey-while-down", "moved-and-back"],
 )
-def test_session_that_ends_before_its_record_returns_stays_ended(faults):
-    outcome, _ = judge(parse_schedule(restarted_alone(*faults)), 1)
+@pytest.mark.parametrize("store", [False, True], ids=["nostore", "store"])
+def test_session_that_ends_before_its_record_returns_stays_ended(faults, store):
+    outcome, _ = judge(parse_schedule(restarted_alone(*faults, store=store)), 1)
     assert outcome.violation is None
     assert outcome.fates == {"c1": Fate.TERMINATED, "c2": Fate.SERVED, "c3": Fate.SERVED}
 
 
 @pytest.mark.parametrize("end", ["quit c1", "terminate c1 force"])
 def test_end_at_the_new_owner_reaches_a_former_owner_that_knows_another_client_id(end):
-    text = f"g2 c3; 0 defer 2000; 100 rekey c1 ike; 1000 unplug g1 +13077; 2000 kill g1 +1000; 3512 {end}"
+    text = f"g2 c3; 0 nostore; 0 defer 2000; 100 rekey c1 ike; 1000 unplug g1 +13077; 2000 kill g1 +1000; 3512 {end}"
     outcome, _ = judge(parse_schedule(text), 107)
     assert outcome.violation is None
     assert outcome.fates["c1"] is Fate.TERMINATED
@@ -169,7 +209,7 @@ def test_shutdown_of_the_former_owners_ike_daemon_ends_no_moved_session(is_hung)
 
     def shut_down(name):
         daemon = run.stage.cluster.hosts[name].ike_daemon
-        daemon.terminate(*daemon)
+        daemon.shut_down()
         if is_hung:
             faults.stall_ike_daemon(name, 7 * S)
         clock.after(6 * S if is_hung else 3 * S // 2, lambda: faults.kill_ike_daemon(name))

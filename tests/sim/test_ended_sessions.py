@@ -102,8 +102,7 @@ def test_cut_off_former_owner_ends_nothing_elsewhere(method, cut, end):
     if end == "timeout":
         host.ike_daemon.session_gave_up(known.session)
     else:
-        host.ike_daemon.terminate(known)
-        host.kill_ike_daemon()
+        host.shut_down_ike_daemon()
         host.start_ike_daemon()
     cluster.run_for(25_000_000_000)
     assert receives(cluster)

@@ -13,6 +13,7 @@ pytestmark = pytest.mark.lab
 _REPOSITORY = Path(__file__).resolve().parents[2]
 _TESTS = (
     "tests/backends/strongswan/test_real_charon.py",
+    "tests/backends/strongswan/exporting/test_deletions.py",
     "tests/backends/strongswan/pools/test_address_pools.py",
     "tests/backends/strongswan/importing/test_logins.py",
 )

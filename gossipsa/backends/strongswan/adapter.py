@@ -57,10 +57,11 @@ from gossipsa.backends.strongswan.vici.sa_listing import (
     ListedIkeSa,
 )
 from gossipsa.core.model.effects import ExpectRequest
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE
 from gossipsa.core.model.ikev1 import Ikev1Peer
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
-from gossipsa.core.model.inputs import Deletion, RekeyTimesListed, TerminationsFound
+from gossipsa.core.model.inputs import ClientDeleted, Deletion, RekeyTimesListed
 from gossipsa.errors import CallerError, ClientNotHeldError, IkeDaemonError
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
@@ -405,6 +406,7 @@ class Charon:
         """Delete clients and their kernel SAs from charon, without notifying the clients."""
         async with self._follower.changing:
             await self._requests.settle(clients)
+            self._follower.deletions.hurry(clients)
             states = {client: self._table.state(client) for client in clients}
             held = {client: state for client, state in states.items() if state is not None}
             self._passive.difference_update(clients)
@@ -424,9 +426,9 @@ class Charon:
 
     def _forget(self, client: ClientId, state: ClientState) -> None:
         self._table.forget(client)
-        self._follower.unseen.followed(state.ike_sa.spis)
-        if (deleted := self._requests.close(client)).how is Deletion.PENDING:
-            self._follower.outbox.put(deleted)
+        if self._requests.is_deleting(client):
+            self._follower.outbox.put(ClientDeleted(client, Deletion.TERMINATED))
+        self._requests.close(client)
         self.leases.leaving(client, state)
         self._follower.owe((*self._pools.leave_marked(state), *self._deletion(state)))
         self._forgotten[state.ike_sa.spis] = state.ike_sa.virtual_addresses
@@ -499,16 +501,12 @@ class Charon:
             async for some in in_turns(clients, CLIENTS_A_TURN):
                 for each in some:
                     _follow(each, self._table.take_up)
+            self._follower.deletions.adopting(has_survivors=any(each.carries_traffic for each in clients))
             self._follower.start_reading()
             try:
                 session = self._follower.session
                 await self._follower.catch_up()
                 before = self._table.ike_sas()
-                for spis in self._follower.unseen.deleted.intersection(
-                    c.state.ike_sa.spis for c in clients if c.state.ike_sas
-                ):
-                    self._follower.unseen.deleted.remove(spis)
-                    self._follower.ike_sa_lost(spis)
                 listed = await self._follower.list_all(session)
                 # An interrupted activation has left a borrowed address, at which a rekey would put its SAs.
                 with suppress(CharonUnavailableError):
@@ -531,11 +529,8 @@ class Charon:
                 await self._settle_unknown([listed[spis] for spis in listed.keys() - before], session)
             except IkeDaemonError as error:
                 logger.warning("cannot adopt the clients that charon already has: %s", error)
-                self._follower.unseen.listed(())
             for client in {each.client for each in clients}.difference(held):
                 self._table.forget(client)
-            if terminated := self._follower.unseen.terminated():
-                self._follower.outbox.put(TerminationsFound(terminated))
         self._follower.sweep.begin()
         if activations:
             await self.activate_clients(activations)
@@ -593,8 +588,13 @@ class Charon:
         """Have charon do what it does when the client's `reauth_time` ends. Raises IkeDaemonError."""
         await self._command_ike_sa("rekey", client, reauth="yes")
 
-    async def delete_ike_sa(self, client: ClientId) -> None:
+    def intend(self, ike_sas: Iterable[IkeSpis | None], reason: EndReason) -> None:
+        """Note why gossipsa is about to terminate these IKE_SAs, for the reports of their deletion."""
+        self._follower.deletions.intend(filter(None, ike_sas), reason)
+
+    async def delete_ike_sa(self, client: ClientId, reason: EndReason) -> None:
         """Ask charon to end the client's session, without waiting for the client. Raises IkeDaemonError."""
+        self.intend((self._table.ike_sa_of(client),), reason)
         await self._command_ike_sa("terminate", client, timeout="-1")
 
     async def terminate(self, client: ClientId) -> None:

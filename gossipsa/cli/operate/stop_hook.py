@@ -1,11 +1,13 @@
 """`gossipsa drain --for-stop`: delays a stop of strongSwan until the daemon has drained the gateway."""
 
+import os
 import time
 from pathlib import Path
 
 import msgspec
 
 from gossipsa.backends import services
+from gossipsa.backends.strongswan.exporting.stop_marker import STOP_MARKER, write_stop_marker
 from gossipsa.cli.common.asking import CONFIG_FILE, admin_socket
 from gossipsa.config_files.input_files import path_exists
 from gossipsa.daemon.admin.admin_client import DaemonUnreachableError, ask_daemon
@@ -24,6 +26,8 @@ def drain_for_stop(config: Path, *, as_json: bool) -> None:
         # The package is installed, but this host is not a gateway yet.
         return
     socket = admin_socket(config)
+    # systemd sets EXIT_CODE if the unit's main process has already ended.
+    write_stop_marker(socket.with_name(STOP_MARKER), has_exited="EXIT_CODE" in os.environ)
     is_restarting = services.is_charon_restarting()
     deadline_s = time.monotonic() + STOP_LIMIT_MAX_S + OVERTIME_S + 3
     progress = StopProgress(done=False)

@@ -12,7 +12,6 @@ from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.inputs import (
     CheckAnswered,
     ClientHeard,
-    DeleteWasBegun,
     EndsOrdered,
     EndsRestored,
     EspObserved,
@@ -29,8 +28,6 @@ from gossipsa.ikev2.authenticity import is_authentic
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ipsec.security_association import IkeSpis
-
-_OF_A_SHUTDOWN = (inputs.Deletion.FORCED, inputs.Deletion.TIMEOUT)
 
 
 class InputRouter:
@@ -53,9 +50,6 @@ class InputRouter:
             case inputs.ClientDeleted(client=client):
                 if client not in parts.replicator or not parts.stalled_deletions.hold(event, now_ns):
                     self._deleted(event, now_ns)
-            case DeleteWasBegun(ike_sa=spis):
-                parts.ended_sessions.delete_was_begun(spis)
-                parts.stalled_deletions.delete_was_begun(parts.replicator.index.with_ike_sa(spis))
             case EndsOrdered():
                 parts.ended_sessions.order(event.clients, EndReason.DISCONNECT)
             case EndsRestored():
@@ -120,7 +114,7 @@ class InputRouter:
                 parts.lifetimes.settings_changed(now_ns)
                 parts.takeovers.late_rekeys.encapsulating = event.encapsulating
             case TerminationsFound():
-                parts.ike_daemon.found_terminations(event.ike_sas)
+                parts.ended_sessions.found(event, now_ns=now_ns)
             case ImportsRunning():
                 parts.ike_daemon.is_importing = event.is_running
             case inputs.ClientImported(client=client):
@@ -218,8 +212,6 @@ class InputRouter:
                 parts.unused_routes.started(now_ns=now_ns)
             case inputs.IkeDaemonStopped(is_hung=is_hung):
                 parts.ike_daemon.stopped(is_hung=is_hung)
-                if not is_hung:
-                    parts.ended_sessions.ike_daemon_exited(now_ns=now_ns)
                 parts.service_addresses.ike_daemon_changed()
                 parts.eligibility.ike_daemon_changed()
                 parts.outbox.report("ike-daemon-stopped")
@@ -292,23 +284,13 @@ class InputRouter:
         parts, client = self._parts, event.client
         parts.freezes.stops.removed(client)
         parts.lifetimes.forget(client)
-        is_stopping = parts.planned_moves.is_stopping
-        if is_stopping and event.how in _OF_A_SHUTDOWN and client in parts.replicator:
-            # The drain was cut short. The address's new holder may be serving the client already.
+        if event.how is inputs.Deletion.SHUTDOWN and client in parts.replicator:
+            # The address's new holder may be serving the client already.
             parts.release_if_address_left(client, now_ns)
             if client not in parts.replicator:
                 return
         parts.ownership_changes.deleted(client)
-        reason = parts.ended_sessions.reason_of(client, event.how, is_stopping=is_stopping)
-        parts.ended_sessions.deleted(
-            client,
-            event.how,
-            is_stopping=is_stopping,
-            age_ns=event.age_ns,
-            is_premature=event.is_premature,
-            now_ns=now_ns,
-        )
-        parts.own_clients.deleted(client, reason)
+        parts.own_clients.deleted(client, parts.ended_sessions.deleted(event, now_ns=now_ns))
         parts.imports.removed(client)
 
     def settle_stalled_deletions(self, *, now_ns: int) -> None:
@@ -353,6 +335,8 @@ class InputRouter:
             else:
                 parts.unserved_clients.hear_request(context, header, data, now_ns)
                 context.evidence.asked_ns = now_ns
+                if header.message_id > context.ike_sa.message_id_responder:
+                    context.evidence.skipped_ns = now_ns
                 parts.quiet_clients.hear_request(context, header, data)
             if parts.used_message_ids.ike_received(context, header, data, now_ns=now_ns):
                 parts.reclaim.answered_late(context, now_ns=now_ns)
@@ -374,7 +358,6 @@ class InputRouter:
         parts.relays.ike_received(header, data, source, to)
         parts.last_resort.ike_received(header, data)
         parts.delete_requests.ike_received(header, data, source)
-        parts.ended_sessions.ike_received(header, data, now_ns=now_ns)
         parts.freezes.exchanges.received(
             header, event.destination.address, is_owned=context is not None, now_ns=now_ns
         )

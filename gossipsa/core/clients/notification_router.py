@@ -74,7 +74,6 @@ class NotificationRouter:
         parts.service_addresses.reachability.heard(context.ike_sa.local.address, now_ns)
         parts.service_addresses.prove(context.ike_sa.local.address)
         parts.lifetimes.heard(context, now_ns)
-        parts.ended_sessions.heard(context.client, now_ns)
         if context.is_put_off:
             parts.confirmations.hurry(context)
         else:
@@ -97,8 +96,8 @@ class NotificationRouter:
         parts = self._parts
         parts.departures.begin(record, now_ns)
         stop = parts.freezes.stops.get(record.state.ike_sa.local.address)
-        is_planned = stop is not None and stop.target is not None
-        parts.ended_sessions.departed(record, now_ns, is_switchover=is_planned)
+        if stop is not None and stop.target is not None:
+            parts.ended_sessions.passed_on(record.client, now_ns)
 
     def client_ended(self, client: ClientId) -> None:
         self._parts.ownership_changes.deleted(client)

@@ -12,7 +12,7 @@ class EndReason(IntEnum):
     TERMINATED = 3
     DISCONNECT = 4
     EXPIRED = 5
-    IDLE = 6
+    RECONNECTING = 6
     SHUTDOWN = 7
     NOT_TAKEN_OVER = 8
     REPLACED = 9
@@ -41,8 +41,8 @@ _TEXTS = {
     EndReason.TIMEOUT: "the client stopped answering, and charon gave up",
     EndReason.TERMINATED: "charon terminated the session, for swanctl, RADIUS or one of its own limits",
     EndReason.DISCONNECT: "the operator ended the session with gossipsa disconnect",
-    EndReason.EXPIRED: "gossipsa ended the session, because its lifetime had expired",
-    EndReason.IDLE: "gossipsa ended the session, because it was idle for the connection's inactivity time",
+    EndReason.EXPIRED: "gossipsa ended the session, because its RADIUS Session-Timeout had expired",
+    EndReason.RECONNECTING: "gossipsa ended the session, because this gateway connects to the peer again",
     EndReason.SHUTDOWN: "strongSwan was stopped before the client had moved",
     EndReason.NOT_TAKEN_OVER: "the session's gateway failed, and no other gateway took it over",
     EndReason.REPLACED: "a new login of the same client replaced the session",

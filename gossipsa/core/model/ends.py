@@ -55,8 +55,9 @@ class DatedEnd(Value, frozen=True):
     """The sender's last ownership. The epoch's counter is 0 if the sender no longer knows it."""
     age_ms: Annotated[int, Meta(ge=0, le=1 << 50)]
     """The termination is at least this old."""
-    is_closed: bool = False
-    """True if the deletion may not have been deliberate. It then ends no session whose client was heard."""
+    is_unexplained: bool = False
+    """True if it may not have been a termination. It then ends no session that had failed over before it."""
+    reason: EndReason = EndReason.UNKNOWN
 
 
 class EndSessions(Value, frozen=True, tag=106):

@@ -1,19 +1,15 @@
 """Whether the local IKE daemon runs. `InputRouter` records it here, and all other parts read it."""
 
-from collections.abc import Iterable
 from enum import Enum, auto
 from typing import NamedTuple
 
 from gossipsa.core.model.inputs import RekeyTimesListed
-from gossipsa.core.model.record import ClientRecord
-from gossipsa.ipsec.security_association import IkeSpis
 
 UNINTERRUPTIBLE = "the IKE daemon is replacing the IKE_SA, and could not resume that"
 """The reason with which a driver declines to set a message ID."""
 NOT_INSTALLED = "the client is no longer installed on this gateway"
 """The reason with which it reports that neither the IKE daemon nor the kernel has a client."""
 _BACKLOG_NS = 5_000_000_000
-_TERMINATED_KEPT_S = 60
 
 
 class IkeDaemonState(Enum):
@@ -32,26 +28,7 @@ class IkeDaemon:
         self.state = IkeDaemonState.UNSEEN
         self.is_importing = False
         self.configured = RekeyTimesListed(seconds={})
-        self._terminated: set[IkeSpis] = set()
-        self._terminated_left_s = 0
         self._backlog_until_ns = 0
-
-    def found_terminations(self, ike_sas: Iterable[IkeSpis]) -> None:
-        self._terminated.update(ike_sas)
-        self._terminated_left_s = _TERMINATED_KEPT_S
-
-    def age_terminations(self) -> None:
-        """Count a second in touch with all gateways. A session that outlives these was stale here."""
-        self._terminated_left_s -= 1
-        if self._terminated_left_s <= 0:
-            self.forget_terminations()
-
-    def forget_terminations(self) -> None:
-        self._terminated.clear()
-
-    def has_terminated(self, record: ClientRecord | None) -> bool:
-        """True if the IKE_SA has ended here without its record, which a stale owner may still pass on."""
-        return record is not None and record.state.ike_sa.spis in self._terminated
 
     def expect_backlog(self, now_ns: int) -> None:
         """Note that its next reports may be from the time when gossipsa was not following it."""

@@ -7,6 +7,7 @@ import msgspec
 
 from gossipsa.core.model.address_messages import GroupObstacle
 from gossipsa.core.model.effects import Report
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.ends import SessionEnd
 from gossipsa.core.model.flows import Flow
 from gossipsa.core.model.lifetimes import ListedLifetime
@@ -64,30 +65,35 @@ class ClientChanged(Input, frozen=True):
 
 
 class Deletion(Enum):
-    """How the IKE daemon has deleted an IKE_SA, as far as its last request shows."""
+    """Why the IKE daemon has deleted an IKE_SA."""
 
-    CLOSED = "closed"
-    """No request was open, or the driver does not know."""
+    TERMINATED = "terminated"
+    """It had sent or queued a DELETE, and has not shut down."""
+    ACKNOWLEDGED = "acknowledged"
+    """The same, and the client has answered."""
+    CLIENT = "client"
+    """The client has sent a DELETE."""
     TIMEOUT = "timeout"
-    """A request had been unanswered for some time."""
-    FORCED = "forced"
-    """The IKE daemon has sent a DELETE without awaiting the response, as it also does in a shutdown."""
-    PENDING = "pending"
-    """A DELETE was unanswered or queued, and the driver has completed the deletion."""
+    """Another request has stayed unanswered."""
+    DROPPED = "dropped"
+    """There was no DELETE, as for INITIAL_CONTACT or an unexpected response. Or the driver does not know."""
+    UNSEEN = "unseen"
+    """Any of the above, while the driver was down."""
+    SHUTDOWN = "shutdown"
+    """It was shutting down, or may have been."""
 
 
 class ClientDeleted(Input, frozen=True):
     """The IKE_SA of a client was deleted by either side."""
 
     client: ClientId
-    how: Deletion = Deletion.CLOSED
+    how: Deletion = Deletion.DROPPED
     age_ns: int = 0
-    """Set if the deletion began before the driver followed the client: how long ago, at least.
-
-    With `CLOSED`, it is set only if the deletion was neither a timeout nor part of a shutdown.
-    """
-    is_premature: bool = False
-    """With `TIMEOUT`: True if the IKE daemon cannot have given its request up yet."""
+    """How long ago that happened."""
+    reason: EndReason | None = None
+    """Set if the driver knows more than `how` says."""
+    has_sent_delete: bool = False
+    """True if the IKE daemon's last request was its DELETE."""
 
 
 class AttachmentGiven(Input, frozen=True):
@@ -148,15 +154,11 @@ class HostWasEmpty(Input, frozen=True):
 
 
 class TerminationsFound(Input, frozen=True):
-    """The IKE daemon has deleted these IKE_SAs by force before this instance began, which has no record."""
+    """The IKE daemon has deleted these IKE_SAs, of which this instance has no record."""
 
     ike_sas: tuple[IkeSpis, ...]
-
-
-class DeleteWasBegun(Input, frozen=True):
-    """The IKE daemon had sent or queued a DELETE of this IKE_SA. It may follow `ClientDeleted`."""
-
-    ike_sa: IkeSpis
+    how: Deletion = Deletion.TERMINATED
+    age_ns: int = 0
 
 
 class RekeyTimesListed(Input, frozen=True):

@@ -95,9 +95,12 @@ class Outbox(msgspec.Struct):
         client: ClientId | None = None,
         detail: str = "",
         count: int = 1,
+        reason: EndReason | None = None,
     ) -> None:
         """Emit an event for the operator. `event` is its fixed name."""
-        self.effects.append(Report(event=event, gateway=gateway, client=client, detail=detail, count=count))
+        self.do(
+            Report(event=event, gateway=gateway, client=client, detail=detail, count=count, reason=reason)
+        )
 
     def report_connected(self, record: ClientRecord) -> None:
         self.do(Report(event="client-connected", client=record.client, session=SessionFacts.of(record)))

@@ -21,6 +21,7 @@ from gossipsa.backends.ike_daemon import IkeDaemonEvent
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.exporting.client_table import ClientTable, Neglected
 from gossipsa.backends.strongswan.exporting.comparison import as_listed
+from gossipsa.backends.strongswan.exporting.deletions import Deletions
 from gossipsa.backends.strongswan.exporting.event_outbox import EventOutbox
 from gossipsa.backends.strongswan.exporting.ikev1 import Ikev1Peers
 from gossipsa.backends.strongswan.exporting.lifetimes import lifetimes_in
@@ -29,7 +30,6 @@ from gossipsa.backends.strongswan.exporting.resync import Resync
 from gossipsa.backends.strongswan.exporting.sweep import Sweep
 from gossipsa.backends.strongswan.exporting.unknown_keys import UnknownKeys
 from gossipsa.backends.strongswan.exporting.unread import UnreadClients
-from gossipsa.backends.strongswan.exporting.unseen_deletions import UnseenDeletions
 from gossipsa.backends.strongswan.files.configuration_file import read_settings
 from gossipsa.backends.strongswan.ha.ha_attributes import (
     Attribute,
@@ -78,12 +78,11 @@ from gossipsa.backends.strongswan.vici.sa_listing import (
     rekey_times,
 )
 from gossipsa.backends.strongswan.vici.vici import ViciCommands, ViciConnection
-from gossipsa.backends.strongswan.vici.vici_codec import ViciMessage, text
+from gossipsa.backends.strongswan.vici.vici_codec import ViciMessage, subsections, text
 from gossipsa.core.model.inputs import (
     CapabilitiesChanged,
     ClientChanged,
     ClientDeleted,
-    DeleteWasBegun,
     IkeDaemonStarted,
     IkeDaemonStopped,
 )
@@ -155,7 +154,7 @@ class CharonSession:
     open_segments: set[int] = field(default_factory=set)
     """The segments whose share of the pools `AddressPools` has opened."""
     silence: IkeDaemonError | None = None
-    barriers: list[IkeDaemonEvent] = field(default_factory=list)
+    barriers: list[IkeDaemonEvent | None] = field(default_factory=list)
     """One event for each mark on the connection `events`, to be emitted when that mark is read."""
 
     def end(self, why: IkeDaemonError) -> None:
@@ -236,8 +235,8 @@ class CharonFollower:
         self.resync = Resync(self, settings)
         self.sweep = Sweep(self, settings)
         self.requests = OpenRequests(self, settings)
-        self.unseen = UnseenDeletions()
-        self._is_catching_up = True
+        self.deletions = Deletions(self)
+        self.is_catching_up = True
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Follow charon until cancelled."""
@@ -251,6 +250,7 @@ class CharonFollower:
             nursery.start_soon(self.sweep.run)
             nursery.start_soon(self.unread.run)
             nursery.start_soon(self.requests.run)
+            nursery.start_soon(self.deletions.run)
             nursery.start_soon(self._watch_configuration)
             nursery.start_soon(self._watch_pulse)
             task_status.started()
@@ -292,8 +292,23 @@ class CharonFollower:
         if events and state.discrepancy:
             self._warn_sparingly(f"a client is unprotected: {state.discrepancy}")
 
-    def ike_sa_lost(self, spis: IkeSpis) -> None:
-        self._emit(self.table.ike_sa_lost(spis, now_ns=_now_ns()), spis)
+    def ike_sa_lost(self, spis: IkeSpis, arrived_s: float | None = None) -> None:
+        """Take a deletion. `arrived_s` is the `uptime_s` of its HA message, if that is known."""
+        if self.table.client_of(spis) is None:
+            self.deletions.lost(spis, None, arrived_s)
+        for event in self.table.ike_sa_lost(spis, now_ns=_now_ns()):
+            if isinstance(event, ClientDeleted):
+                self.deletions.lost(spis, event.client, arrived_s)
+            else:
+                self.outbox.put(event)
+
+    async def mark(self) -> None:
+        """Send charon a command, unless one is unanswered. Its answer confirms the deletions so far."""
+        if (session := self._session) is not None and not session.barriers:
+            session.barriers.append(None)
+            # The reader finds the end of the connection, after the last events.
+            with suppress(CharonUnavailableError):
+                await session.events.mark()
 
     async def list_all(self, session: CharonSession) -> dict[IkeSpis, ListedIkeSa]:
         """List all IKE_SAs, and correct the table by them. Raises the errors of a VICI request.
@@ -308,7 +323,6 @@ class CharonFollower:
     async def take_listing(self, listed: Mapping[IkeSpis, ListedIkeSa], *, revision: int) -> None:
         """Correct the clients that are unchanged since the listing began, at this revision of the table."""
         await self.catch_up()
-        self.unseen.listed(sa for sa in listed.values() if self.table.client_of(sa.spis) is None)
         async for some in in_turns(tuple(listed.values()), _LISTED_A_TURN):
             for sa in some:
                 self.ikev1.notice(sa)
@@ -425,7 +439,7 @@ class CharonFollower:
                 session.has_named_segments = True
             if not is_placeholder(spis_of(message)):
                 self._take_reported(message, arrived_s, now_ns)
-        self._is_catching_up &= len(batch) == _READ_A_TURN
+        self.is_catching_up &= len(batch) == _READ_A_TURN
         if self._socket.overflow_count != self._overflow_seen:
             self._overflow_seen = self._socket.overflow_count
             logger.warning("HA messages from charon were lost, because gossipsa's receive buffer was full")
@@ -433,31 +447,28 @@ class CharonFollower:
         return len(batch)
 
     def _take_reported(self, message: HaMessage, arrived_s: float | None, now_ns: int) -> None:
-        if spis := spis_of(message):
-            is_followed = self.table.client_of(spis) is not None
-            if self._is_catching_up or (not is_followed and self.unseen.may_be_recorded(spis)):
-                self.unseen.hear(message.type, spis, arrived_s)
-            if is_followed:
-                self.unseen.followed(spis)
+        spis = spis_of(message)
+        if spis and message.type is MessageType.IKE_DELETE:
+            self.ike_sa_lost(spis, arrived_s)
+            return
         is_update = message.type is MessageType.IKE_UPDATE
         replaced = self.table.unknown_predecessor(spis_of(message)) if is_update else None
         events = self.table.handle(self._with_own_address(message) if is_update else message, now_ns=now_ns)
         if replaced is not None and events:
             if self._forget_successor(events[0].client, replaced):
                 return
-            if self.unseen.may_be_recorded(replaced):
-                self.unseen.rekeyed(replaced, events[0].client)
-        self._emit(events, spis_of(message) if message.type is MessageType.IKE_DELETE else None)
+            self.deletions.recorded_as[events[0].client] = replaced
+        elif message.type is MessageType.IKE_ADD and (replaced := self.table.unknown_predecessor(spis)):
+            self.deletions.replacing.add(replaced)
+        self._emit(events)
         for event in events:
             if message.type in _MESSAGE_IDS:
                 if not self.resync.is_repeating:
                     self.unknown_keys.heard(event.client)
-                is_request = message.type is MessageType.IKE_MID_INITIATOR and not self._is_catching_up
+                is_request = message.type is MessageType.IKE_MID_INITIATOR and not self.is_catching_up
                 if is_request and isinstance(event, ClientChanged):
-                    ike_sa, late_s = event.state.ike_sa, uptime_s() - arrived_s if arrived_s else 0.0
-                    self.requests.sent(
-                        event.client, ike_sa.spis, ike_sa.message_id_initiator - 1, late_s=late_s
-                    )
+                    ike_sa = event.state.ike_sa
+                    self.requests.sent(event.client, ike_sa.spis, ike_sa.message_id_initiator - 1)
             elif self.resync.asked and (spis := spis_of(message)) and spis in self.resync.asked:
                 # This replaces the queued event, so the core never sees the resync's outdated facts.
                 self._take_listed(event.client, self.resync.asked.pop(spis))
@@ -473,12 +484,11 @@ class CharonFollower:
         self.owe(with_barrier([HaMessage(MessageType.IKE_UPDATE, (ike_id, address))]))
         return HaMessage(update.type, (*update.attributes, address))
 
-    def _emit(self, events: Iterable[ClientChanged | ClientDeleted], deleted: IkeSpis | None = None) -> None:
+    def _emit(self, events: Iterable[ClientChanged | ClientDeleted]) -> None:
         for event in events:
-            is_deleted = isinstance(event, ClientDeleted)
-            self.outbox.put(
-                self.unseen.explain(self.requests.close(event.client), deleted) if is_deleted else event
-            )
+            if isinstance(event, ClientDeleted):
+                self.requests.close(event.client)
+            self.outbox.put(event)
 
     def _note_segments(self, message: HaMessage) -> None:
         """Take the segment count from the RESYNC in which charon lists all its segments at startup."""
@@ -598,6 +608,7 @@ class CharonFollower:
             commands.close()
 
     async def _started(self, commands: ViciCommands, events: ViciConnection) -> None:
+        listening_s = uptime_s()
         version = text(await commands.request("version"), "version")
         wire_formats = wire_formats_of_version(version)
         if not wire_formats:
@@ -634,10 +645,8 @@ class CharonFollower:
             self.resync.due.clear()
         self._from_dead_charon = ()
         self._last_process = life
-        self.unseen.charon_started_s = life.started_s if isinstance(life, CharonProcess) else math.inf
-        configured = read_settings()
-        is_charons = configured.get(_SEGMENT_COUNT) == str(self.segment_count)
-        self.requests.has_default_timeouts = is_charons and not any(".retransmit_" in n for n in configured)
+        started_s = life.started_s if isinstance(life, CharonProcess) else math.inf
+        self.deletions.started(charon_started_s=started_s, listening_s=listening_s)
         self._session = CharonSession(
             events=events,
             commands=commands,
@@ -654,7 +663,7 @@ class CharonFollower:
             began_s=trio.current_time(),
             algorithms=algorithms,
             plugins=plugins,
-            has_named_segments=is_charons,
+            has_named_segments=read_settings().get(_SEGMENT_COUNT) == str(self.segment_count),
         )
         logger.info("connected to charon %s", version)
         self.outbox.put(IkeDaemonStarted(resumed=resumed, obstacle=plugin_obstacle(plugins)))
@@ -666,6 +675,7 @@ class CharonFollower:
         # Report charon's last messages, such as the deletions of an orderly shutdown, before its stop.
         self.start_reading()
         self.read_messages()
+        self.deletions.stopped(is_hung=is_hung)
         self._session = None
         self._has_session = trio.Event()
         self.sender.is_heard = False
@@ -675,7 +685,8 @@ class CharonFollower:
     async def _take_vici(self, name: str, message: ViciMessage) -> None:
         if not name and self.session.barriers:
             event = self.session.barriers.pop(0)
-            if self._may_read.is_set():
+            self.deletions.confirm()
+            if event is not None and self._may_read.is_set():
                 await self.catch_up()
                 await self.outbox.put_last(event)
         local, remote = endpoint(message, "local"), endpoint(message, "remote")
@@ -694,14 +705,16 @@ class CharonFollower:
                 if any(signs) and (client := self.table.client_of(sa.spis)):
                     self.moved_in_flip[client] = all(signs) or self.moved_in_flip.get(client, False)
             elif name == "ike-updown" and text(message, "up") != "yes":
-                if sa.is_deleting:
-                    self.outbox.put(DeleteWasBegun(sa.spis))
                 # This event is the only notification that a passive IKE_SA was deleted. The HA message
                 # about a DELETE must be read first.
                 if self._may_read.is_set():
                     await self.catch_up()
                 self.ike_sa_lost(sa.spis)
+                if sa.ike_version == "2" and not is_placeholder(sa.spis):
+                    self.deletions.went_down(sa, subsections(message)[sa.connection])
+                    await self.mark()
             elif name == "ike-updown":
+                self.deletions.came_up(subsections(message)[sa.connection])
                 if (
                     sa.has_own_virtual_ip
                     or sa.has_interface_id

@@ -17,7 +17,6 @@ from gossipsa.backends.strongswan.importing.listing import CharonListing
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.vici.sa_listing import ListedIkeSa
 from gossipsa.backends.strongswan.vici.vici import ViciCommands
-from gossipsa.core.model.inputs import ClientDeleted, Deletion
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.header import Header
@@ -31,8 +30,6 @@ OVERDUE_S = 0.5
 """A client that is awake answers within this time. It is also the shortest interval between listings."""
 _READ_S = 2.0
 """Even a busy charon has read a response by then."""
-PATIENCE_S = 20.0
-"""By default charon gives no request up this soon: path probing lasts 27.5 s, any other request 165 s."""
 _SHARE = 0.02
 """The largest share of time that these listings may take."""
 _SETTLE_S, _FEW_CLIENTS = 0.5, 256
@@ -48,8 +45,6 @@ class _Request:
     is_uninterruptible: bool = False
     replaced: frozenset[int] = frozenset()
     """The inbound SPIs of the replaced CHILD_SAs that stay in the record until the response."""
-    is_timed: bool = False
-    """True if `sent_s` is within `_READ_S` of the first transmission."""
 
 
 class OpenRequests:
@@ -65,20 +60,20 @@ class OpenRequests:
         self._numbers: dict[ClientId, str] = {}
         """charon's unique IDs, by which single IKE_SAs are listed. A rekey outdates them."""
         self.is_followed = False
-        self.has_default_timeouts = False
 
-    def sent(self, client: ClientId, spis: IkeSpis, message_id: int, *, late_s: float = 0.0) -> None:
+    def sent(self, client: ClientId, spis: IkeSpis, message_id: int) -> None:
         known = self._open.get(client)
         if known is not None and known.is_deleting:
             known.message_id = message_id
         elif self._early.pop(client, None) == (spis, message_id):
             self._open.pop(client, None)
         elif self.is_followed:
-            self._open[client] = _Request(spis, message_id, trio.current_time(), is_timed=late_s < _READ_S)
+            self._open[client] = _Request(spis, message_id, trio.current_time())
 
     def hear(self, header: Header) -> None:
         """A forged response can only postpone the listing, or a change of the message IDs."""
         spis = IkeSpis(header.spi_i, header.spi_r)
+        self._follower.deletions.hear(header)
         if header.is_response and (client := self._table.client_of(spis)) is not None:
             request = self._open.get(client)
             if header.exchange == ExchangeType.CREATE_CHILD_SA:
@@ -110,17 +105,14 @@ class OpenRequests:
         if self.is_followed and (sa.is_asking or sa.is_deleting):
             self._open.setdefault(client, _Request(sa.spis, message_id, trio.current_time() - OVERDUE_S))
 
-    def close(self, client: ClientId) -> ClientDeleted:
-        """Forget a client that charon no longer has, and return what its last request says of the cause."""
+    def close(self, client: ClientId) -> int | None:
+        """Forget a client that charon no longer has, and return the ID of its unanswered request."""
         self._numbers.pop(client, None)
-        if (request := self._open.pop(client, None)) is None:
-            return ClientDeleted(client, Deletion.CLOSED)
-        if request.is_deleting:
-            return ClientDeleted(client, Deletion.PENDING)
-        if (open_s := trio.current_time() - request.sent_s) < OVERDUE_S:
-            return ClientDeleted(client, Deletion.FORCED)
-        is_premature = request.is_timed and self.has_default_timeouts and open_s < PATIENCE_S
-        return ClientDeleted(client, Deletion.TIMEOUT, is_premature=is_premature)
+        request = self._open.pop(client, None)
+        return request.message_id if request else None
+
+    def is_deleting(self, client: ClientId) -> bool:
+        return client in self._open and self._open[client].is_deleting
 
     def is_uninterruptible(self, client: ClientId) -> bool:
         """True if setting a message ID would leave the IKE_SA unusable. Call `settle` first."""
@@ -152,7 +144,7 @@ class OpenRequests:
                     await self._follower.catch_up()
 
     async def deleting_children(self, clients: Iterable[ClientId]) -> set[ClientId]:
-        """Return those of the clients for which a DELETE of a CHILD_SA is unanswered or queued."""
+        """Return those of the clients for which a DELETE of a CHILD_SA is open, or whose IKE_SA is gone."""
         wanted = {spis: client for client in clients if (spis := self._table.ike_sa_of(client))}
         path, timeout_ns = self._settings.vici_path, self._settings.command_timeout_ns
         with closing(ViciCommands(path, timeout_ns=timeout_ns)) as commands:
@@ -162,7 +154,8 @@ class OpenRequests:
                     listed.update(await listing.ike_sas(unique_id=number))
             if wanted.keys() - listed.keys():
                 listed = await listing.ike_sas()
-        return {wanted[spis] for spis in wanted.keys() & listed.keys() if listed[spis].is_deleting_child}
+        found = {wanted[spis] for spis in wanted.keys() & listed.keys() if listed[spis].is_deleting_child}
+        return found | self._follower.deletions.clients
 
     async def run(self) -> None:
         pause_s = OVERDUE_S

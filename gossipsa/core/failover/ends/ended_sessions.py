@@ -10,9 +10,15 @@ from itertools import islice
 from msgspec.structs import replace
 
 from gossipsa.core.failover.ends.delete_requests import DeleteRequests
-from gossipsa.core.failover.ends.early_ends import EarlyEnd, EarlyEnds
-from gossipsa.core.failover.ends.last_messages import LastMessages
-from gossipsa.core.failover.ends.terminations import Termination, Terminations, was_stale
+from gossipsa.core.failover.ends.deletions import (
+    DELIBERATE,
+    OUTCOMES,
+    TAKEOVER_NS,
+    Deleted,
+    Deletions,
+    Situation,
+)
+from gossipsa.core.failover.ends.early_ends import EarlyEnds
 from gossipsa.core.failover.ownership.conflict import Conflicts
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.move import Rival
@@ -24,21 +30,19 @@ from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.end_table import ENDS_MAX
 from gossipsa.core.model.ends import DatedEnd, DelegateDelete, EndKind, EndSessions, SessionEnd
 from gossipsa.core.model.failover_messages import AcknowledgeOwnership, AnnounceOwnership, Ownership
-from gossipsa.core.model.inputs import Deletion
+from gossipsa.core.model.inputs import ClientDeleted, Deletion, TerminationsFound
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import in_parts
 from gossipsa.core.timers import BACKLOG_AT_ONCE, Timers
 from gossipsa.identifiers import ClientId, Epoch, GatewayName
-from gossipsa.ikev2.header import Header
-from gossipsa.ipsec.security_association import IkeSpis
 
-_S = 1_000_000_000
+_MS, _S = 1_000_000, 1_000_000_000
 _TERMINATION_NS = 1 * _S
 """How long the IKE daemon gets to end a session itself, with its scripts and its RADIUS accounting."""
 _REMOVAL_NS = 60 * _S
 """The IKE daemon has let a former client go within this time."""
-_SHUTDOWN_NS = 10 * _S
-"""The IKE daemon exits within this time of deleting its clients."""
+_SKIPPED_NS = 5 * _S
+"""A client deletes the IKE_SA that it has rekeyed within this time."""
 _WITNESSES = 2
 """How many gateways learn of an end if there is no replica. A ticket's standby asks all gateways."""
 _REPEATED_MAX = 1_024
@@ -65,23 +69,14 @@ class EndedSessions(FailoverComponent):
         self._terminating: Timers[ClientId] = Timers()
         self._untold: dict[GatewayName, list[SessionEnd]] = {}
         self._dated_untold: dict[GatewayName, list[ClientId]] = {}
-        self._departed: dict[ClientId, Ownership | None] = {}
-        """The last ownership of each client that has just left; None after a switchover."""
-        self._forced: dict[ClientId, None] = {}
-        """The last forced deletions, which may turn out to be a shutdown."""
-        self._departed_ns = self._forced_ns = 0
-        self._left_behind: dict[IkeSpis, ClientId] = {}
-        """The IKE_SAs that ended sessions may have left at former owners that were out of touch."""
-        self._early = EarlyEnds()
-        self._early_forced: list[EarlyEnd] = []
-        """Those of the early ends that may turn out to be a shutdown."""
-        self._terminations, self._last_messages = Terminations(), LastMessages()
+        self._passed_on: Timers[ClientId] = Timers()
+        self._deletions, self._early = Deletions(), EarlyEnds()
         self._unannounced: dict[GatewayName, dict[Ownership, int]] = {}
         """By former owner: the last ownerships that it has not acknowledged, and how often each was sent."""
 
     @property
     def has_any(self) -> bool:
-        return bool(self._ends or self._terminations.dated)
+        return bool(self._ends or self._deletions.dated)
 
     # The local IKE daemon and the operator
 
@@ -90,7 +85,7 @@ class EndedSessions(FailoverComponent):
         for client in (*self._store.clients(), *self._replicator.clients()):
             self.check(client)
 
-    def order(self, clients: Iterable[ClientId], reason: EndReason = EndReason.TERMINATED) -> None:
+    def order(self, clients: Iterable[ClientId], reason: EndReason) -> None:
         for client in clients:
             self._publish(SessionEnd(client, EndKind.ORDERED, reason=reason), self._peers.live())
 
@@ -99,101 +94,112 @@ class EndedSessions(FailoverComponent):
         end = SessionEnd(client=copy.client, kind=EndKind.CLOSED, last=Ownership.of(copy), reason=reason)
         self._publish(end, self._peers.live())
 
-    def reason_of(self, client: ClientId, how: Deletion, *, is_stopping: bool) -> EndReason:
-        """Return why the IKE daemon has deleted an owned client."""
-        context = self._contexts.ours(client)
-        if context is not None and context.installed.ending is not None:
-            return context.installed.ending
-        if is_stopping:
-            return EndReason.SHUTDOWN
-        return EndReason.TERMINATED if how is Deletion.PENDING else EndReason.UNKNOWN
+    def passed_on(self, client: ClientId, now_ns: int) -> None:
+        """Note a planned move of a client or its address. The IKE_SA that is left here is not stale."""
+        self._passed_on.set(client, now_ns + _REMOVAL_NS)
 
-    def departed(self, record: ClientRecord, now_ns: int, *, is_switchover: bool = False) -> None:
-        """Note a former client. Its removal from the IKE daemon can still bring a DELETE to light.
-
-        Args:
-            is_switchover: this gateway has passed the client or its address on, so its IKE_SA is not stale.
-        """
-        self._departed[record.client] = None if is_switchover else Ownership.of(record)
-        self._departed_ns = now_ns
-
-    def heard(self, client: ClientId, now_ns: int) -> None:
-        self._terminations.heard(client, now_ns)
-
-    def ike_received(self, header: Header, data: bytes, *, now_ns: int) -> None:
-        client = self._replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r))
-        context = self._contexts.ours(client)
-        self._last_messages.hear(header, data, context.ike_sa if context else None, now_ns)
-
-    def delete_was_begun(self, spis: IkeSpis) -> None:
-        self._last_messages.delete_was_begun(spis)
-
-    def deleted(
-        self,
-        client: ClientId,
-        how: Deletion,
-        *,
-        is_stopping: bool,
-        age_ns: int = 0,
-        is_premature: bool = False,
-        now_ns: int,
-    ) -> None:
-        """Handle the IKE daemon's deletion of a client, before its record is dropped."""
+    def deleted(self, event: ClientDeleted, *, now_ns: int) -> EndReason:
+        """Handle the IKE daemon's deletion of a client, before its record is dropped. Return the reason."""
+        client, cause, context = event.client, event.how, self._contexts.ours(event.client)
         self._terminating.cancel(client)
-        if (how is Deletion.PENDING or not is_stopping) and (how is not Deletion.TIMEOUT or is_premature):
-            self._watch(client, how, age_ns, now_ns)
-        if (context := self._contexts.ours(client)) is None:
-            # No freeze or other gateway is involved in a reinstallation, so a timeout is genuine too.
-            is_final = how is Deletion.PENDING or (how is Deletion.TIMEOUT and not is_stopping)
-            if is_final and self._is_reinstalling(client):
-                self.order((client,))
-            elif how is Deletion.PENDING and client in self._departed and not self._is_cut_off(now_ns):
-                last = self._departed.pop(client)
-                kind = EndKind.TERMINATED if last else EndKind.ORDERED
-                self._publish(SessionEnd(client=client, kind=kind, last=last), self._peers.live())
-            return
-        record = context.record
-        kind = self._kind_of(context, how, is_stopping=is_stopping, now_ns=now_ns)
-        reason = self.reason_of(client, how, is_stopping=is_stopping)
-        end = SessionEnd(client, kind, None if kind is EndKind.ORDERED else Ownership.of(record), reason)
+        skipped_ns = context.evidence.skipped_ns if context else None
+        if cause is Deletion.CLIENT and skipped_ns and now_ns < skipped_ns + _SKIPPED_NS:
+            # The skipped request may have been a rekey at another gateway, whose old IKE_SA this is.
+            cause = Deletion.DROPPED
+        known = (context.installed.ending if context else None, event.reason, OUTCOMES[cause][0])
+        deleted = Deleted(cause, next(each for each in known if each is not None), now_ns - event.age_ns)
+        if context is not None:
+            deleted.last = Ownership.of(context.record)
+            self._end_owned(context, deleted, is_sent=event.has_sent_delete, now_ns=now_ns)
+        else:
+            deleted.last = Ownership(client, self._me.gateway, Epoch(0, self._me.boot))
+        if cause in DELIBERATE:
+            self._watch(client, deleted, now_ns)
+        elif cause is Deletion.TIMEOUT and self._is_reinstalling(client):
+            # No freeze or other gateway is involved in a reinstallation, so the timeout is genuine.
+            self.order((client,), deleted.reason)
+        return deleted.reason
+
+    def _end_owned(self, context: ClientContext, deleted: Deleted, *, is_sent: bool, now_ns: int) -> None:
+        client, record, cause = context.client, context.record, deleted.cause
+        kind = deleted.kind = self._kind_of(cause, self._situation(context, now_ns))
+        end = SessionEnd(client, kind, deleted.last, deleted.reason)
         self._announce_last(context)
         if context.installed.adopted_ns is not None or record.adopted_ike_sa is not None:
-            is_forced = not is_stopping and (how is Deletion.FORCED or is_premature)
-            self._note_early(context, how, EarlyEnd(kind, now_ns - age_ns, is_forced), now_ns)
-        if how is Deletion.FORCED and self._misses_gateways():
-            self._forced[client], self._forced_ns = None, now_ns
+            self._early.add(record.state, deleted, has_record=record.adopted_ike_sa != context.ike_sa.spis)
         if kind is EndKind.DOUBTFUL:
-            if how is Deletion.TIMEOUT or is_stopping:
-                self._leave_copies(client, now_ns)
+            if cause in (Deletion.TIMEOUT, Deletion.SHUTDOWN):
+                self._leave_copies(context, cause, now_ns)
             if record.former_owners and record.presumed is None:
                 self._ends.add(end)
             return
         if (taken := context.evidence.taken) is not None and not self._peers.is_alive(taken.owner):
-            self._left_behind[taken.state.ike_sa.spis] = client
-            if len(self._left_behind) > _REPEATED_MAX:
-                del self._left_behind[next(iter(self._left_behind))]
+            self._early.left_behind(taken)
         replicas = [each.gateway for each in record.replicas]
         self._publish(end, (*(replicas or self._peers.live()[:_WITNESSES]), *context.owned.former))
-        if kind is not EndKind.CLOSED:
-            self._delete_requests.begin(
-                record, may_be_ahead=False, is_sent=how is Deletion.FORCED, now_ns=now_ns
-            )
+        if kind is EndKind.TERMINATED:
+            self._delete_requests.begin(record, may_be_ahead=False, is_sent=is_sent, now_ns=now_ns)
 
-    def _note_early(self, context: ClientContext, how: Deletion, end: EarlyEnd, now_ns: int) -> None:
-        """A deliberate end is never doubtful here, because its date lets the next owner judge it."""
-        message = self._last_messages.before_deletion(context.ike_sa, now_ns)
-        end.is_forced &= how is Deletion.FORCED or message.is_unprovoked()
-        if end.is_forced:
-            self._early_forced.append(end)
-            self._forced_ns = now_ns
-        if end.is_forced or how is Deletion.PENDING:
-            end.kind = EndKind.TERMINATED
-        elif how is Deletion.CLOSED and (end.at_ns < now_ns or message.ends()):
-            end.kind = EndKind.CLOSED
-        if end.kind is not EndKind.DOUBTFUL and context.record.adopted_ike_sa == context.ike_sa.spis:
-            # A former owner that is unaware of this one may yet release the client to this gateway.
-            self._ike_daemon.found_terminations((context.ike_sa.spis,))
-        self._early.add(context.record.state, end)
+    def _situation(self, context: ClientContext, now_ns: int) -> Situation:
+        if _may_have_new_owner(context) or self._is_cut_off(now_ns):
+            return Situation.FORMER_OWNER
+        # The survivor of a pair looks isolated too, but clients have reached its address.
+        is_proven = self._advertised_addresses.is_proven(context.ike_sa.local.address)
+        if context.is_contested or (self._isolation.is_presumed(now_ns=now_ns) and not is_proven):
+            return Situation.IN_DOUBT
+        return Situation.GATEWAY_MISSING if self._misses_gateways() else Situation.ONLY_OWNER
+
+    def _kind_of(self, cause: Deletion, situation: Situation) -> EndKind:
+        if cause is Deletion.UNSEEN and self._replicator.keeps_copies:
+            # A standby may have taken a sleeper over while gossipsa was down. Only the date can tell.
+            situation = Situation.FORMER_OWNER
+        return OUTCOMES[cause][1][situation]
+
+    def _watch(self, client: ClientId, deleted: Deleted, now_ns: int) -> None:
+        """Have a deliberate deletion end the session everywhere if it crosses a move or a repair."""
+        context, end = self._contexts.ours(client), self._ends.get(client)
+        if end is not None and end.kind is EndKind.ORDERED:
+            return
+        if context is None:
+            is_own_move = client in self._passed_on or self._is_reinstalling(client)
+        else:
+            is_own_move = context.state in AT_TARGET
+        is_here = is_own_move or (context and context.evidence.is_heard_since(now_ns - TAKEOVER_NS))
+        if (
+            deleted.cause is Deletion.UNSEEN
+            or (context is not None and _may_have_new_owner(context))
+            or (not is_here and self._deletions.is_long_apart(now_ns))
+        ):
+            self._date(client, deleted, now_ns)
+        elif context is None or is_own_move or context.is_contested:
+            self.order((client,), deleted.reason)
+        else:
+            self._deletions.watched[client] = deleted
+
+    def _crossed(self, client: ClientId) -> bool:
+        """Order the end of a session that may be alive just after a deliberate deletion, if any."""
+        if (deleted := self._deletions.watched.pop(client, None)) is not None:
+            self.order((client,), deleted.reason)
+        return deleted is not None
+
+    def _date(self, client: ClientId, deleted: Deleted, now_ns: int) -> None:
+        self._deletions.date(client, deleted)
+        dated, context = self._deletions.dated_end(client, now_ns), self._contexts.ours(client)
+        if dated and (context is None or context.record.epoch != dated.last.epoch):
+            # This gateway is a standby or the next owner itself.
+            self._judge(dated, now_ns)
+            self.check(client)
+        for name in self._peers.live():
+            self._owe_dated(name, (client,))
+
+    def found(self, event: TerminationsFound, *, now_ns: int) -> None:
+        """Handle the deletion of IKE_SAs of which this instance has no record."""
+        deleted = Deleted(event.how, OUTCOMES[event.how][0], now_ns - event.age_ns)
+        for spis in event.ike_sas if event.how in DELIBERATE else ():
+            if last := self._early.found(spis, deleted):
+                self._date(last.client, replace(deleted, last=last), now_ns)
+            elif copy := self._store.of_ike_sa(spis):
+                self.check(copy.client)
 
     def end_returned(self, record: ClientRecord, now_ns: int) -> bool:
         """Apply the end of a session to an earlier instance's record, whose client is no longer here.
@@ -201,59 +207,21 @@ class EndedSessions(FailoverComponent):
         Returns:
             False if the session is not known to have ended.
         """
-        early = self._early.find(record.state)
-        if early is None or early.kind is EndKind.DOUBTFUL:
-            return False
         if (record.presumed or record).epoch.boot == self._me.boot:
             # This instance has served that session since. It may be the peer's next connection.
             return False
-        last, is_closed = Ownership.of(record), early.kind is EndKind.CLOSED
-        termination = Termination(
-            early.is_forced, True, None, last=last, at_ns=early.at_ns, may_be_stale=True, is_closed=is_closed
-        )
-        self._terminations.add(record.client, termination)
-        if record.epoch.counter:
-            self._publish(SessionEnd(client=record.client, kind=early.kind, last=last), self._peers.live())
-            if not is_closed:
+        early = self._early.match(record)
+        if early is None or (early.cause not in DELIBERATE and early.kind is EndKind.DOUBTFUL):
+            return False
+        if early.last is None:
+            self._outbox.report_gone(record, early.reason)
+        last, kind = Ownership.of(record), self._kind_of(early.cause, Situation.ONLY_OWNER)
+        self._date(record.client, replace(early, last=last), now_ns)
+        if record.epoch.counter and kind is not EndKind.DOUBTFUL:
+            self._publish(SessionEnd(record.client, kind, last, early.reason), self._peers.live())
+            if kind is EndKind.TERMINATED:
                 self._delete_requests.begin(record, may_be_ahead=False, now_ns=now_ns)
         return True
-
-    def _watch(self, client: ClientId, how: Deletion, age_ns: int, now_ns: int) -> None:
-        """Have the session ordered to end if this deletion turns out to have crossed a move or a repair."""
-        context, end = self._contexts.ours(client), self._ends.get(client)
-        if end is not None and end.kind is EndKind.ORDERED:
-            return
-        # Behind an unanswered request, a forced termination sends no DELETE.
-        if is_forced := how in (Deletion.FORCED, Deletion.TIMEOUT):
-            self._terminations.suspect_shutdown()
-        if context is None:
-            is_passed_on = client in self._departed and self._departed[client] is None
-            is_own_move = is_passed_on or self._is_reinstalling(client)
-            last = self._departed.get(client) or Ownership(client, self._me.gateway, Epoch(0, self._me.boot))
-        else:
-            is_own_move, last = context.state in AT_TARGET, Ownership.of(context.record)
-        may_be_stale = (
-            age_ns > 0
-            or (context is not None and _may_have_new_owner(context))
-            or (not is_own_move and self._terminations.may_be_stale(client, now_ns))
-        )
-        is_crossed = context is None or is_own_move or context.is_contested
-        termination = Termination(is_forced, is_crossed, None, may_be_stale=may_be_stale)
-        if how is not Deletion.CLOSED or age_ns:
-            termination.last, termination.at_ns = last, now_ns - age_ns
-            termination.is_closed = how is Deletion.CLOSED
-        elif may_be_stale:
-            # A client answers no DELETE of a stale IKE_SA.
-            if context is not None:
-                confirms = self._last_messages.before_deletion(context.ike_sa, now_ns).confirms_delete
-                self._terminations.add(client, Termination(False, True, confirms))
-            return
-        if how in (Deletion.CLOSED, Deletion.TIMEOUT) and not termination.is_closed:
-            if (record := context.record if context else self._store.get(client)) is None:
-                return
-            message = self._last_messages.before_deletion(record.state.ike_sa, now_ns)
-            termination.is_deliberate = message.is_unprovoked if is_forced else message.ends
-        self._terminations.add(client, termination)
 
     def _is_reinstalling(self, client: ClientId) -> bool:
         context = self._contexts.single_takeover(client)
@@ -278,37 +246,13 @@ class EndedSessions(FailoverComponent):
         if left := {last: times + 1 for last, times in sent.items() if times < _ANNOUNCEMENTS_MAX}:
             self._unannounced[name] = left
 
-    def _leave_copies(self, client: ClientId, now_ns: int) -> None:
-        """An isolated gateway has no copies dropped, because a standby may be waiting for the client."""
-        if self._misses_gateways() and (
-            self._is_cut_off(now_ns) or self._isolation.is_presumed(now_ns=now_ns)
-        ):
-            self._replicator.release(client)
-
-    def _kind_of(self, context: ClientContext, how: Deletion, *, is_stopping: bool, now_ns: int) -> EndKind:
-        if _may_have_new_owner(context):
-            return EndKind.DOUBTFUL
-        if self._is_cut_off(now_ns):
-            # The client has probably failed over, and only its stale IKE_SA has ended here.
-            return EndKind.DOUBTFUL
-        if how is Deletion.PENDING:
-            # The freeze of a switchover drops the DELETE, so the client confirms the target regardless.
-            return EndKind.ORDERED if context.state in AT_TARGET else EndKind.TERMINATED
-        if is_stopping:
-            # A shutdown deletes every IKE_SA, also those whose clients a standby will serve.
-            return EndKind.DOUBTFUL
-        if context.is_contested:
-            # The session may live on at the rival.
-            return EndKind.DOUBTFUL
-        if how is Deletion.TIMEOUT and self._misses_gateways():
-            # The client may be silent because a gateway behind a partition has taken it over.
-            return EndKind.DOUBTFUL
-        if how is Deletion.FORCED:
-            return EndKind.TERMINATED
-        if self._advertised_addresses.is_proven(context.ike_sa.local.address):
-            # The survivor of a pair looks isolated too, but clients have reached its address.
-            return EndKind.CLOSED
-        return EndKind.DOUBTFUL if self._isolation.is_presumed(now_ns=now_ns) else EndKind.CLOSED
+    def _leave_copies(self, context: ClientContext, cause: Deletion, now_ns: int) -> None:
+        """Have no copies dropped if a standby may be waiting for the client."""
+        addresses, address = self._advertised_addresses, context.ike_sa.local.address
+        has_rival = addresses.is_service_address(address) and not addresses.is_held_alone(address)
+        is_isolated = self._is_cut_off(now_ns) or self._isolation.is_presumed(now_ns=now_ns)
+        if (is_isolated and self._misses_gateways()) or (has_rival and cause is Deletion.SHUTDOWN):
+            self._replicator.release(context.client)
 
     def _is_cut_off(self, now_ns: int) -> bool:
         return self._isolation.was_cut_off(now_ns=now_ns)
@@ -316,18 +260,6 @@ class EndedSessions(FailoverComponent):
     def _misses_gateways(self) -> bool:
         """True if an unreachable gateway may be serving this one's clients."""
         return not all(map(self._peers.is_alive, self._isolation.last_failed))
-
-    def ike_daemon_exited(self, *, now_ns: int) -> None:
-        """Take back the ends that were part of a shutdown. This gateway may be only a former owner."""
-        self._terminations.ike_daemon_exited()
-        if self._early_forced:
-            self._ike_daemon.forget_terminations()
-        for early in self._early_forced:
-            early.kind = EndKind.DOUBTFUL
-        for client in self._forced:
-            self._leave_copies(client, now_ns)
-            if (end := self._ends.get(client)) is not None and end.kind is EndKind.TERMINATED:
-                self._ends.retract(end)
 
     # Other gateways
 
@@ -350,17 +282,21 @@ class EndedSessions(FailoverComponent):
         elif source.presumed is not None and source.presumed.owner == last.owner:
             # The client has moved on, but has confirmed no owner since the sender.
             last = Ownership(client, last.owner, source.presumed.epoch, source.last_confirmed)
-        end = SessionEnd(client, EndKind.CLOSED if dated.is_closed else EndKind.TERMINATED, last)
+        end = SessionEnd(client, EndKind.TERMINATED, last, dated.reason)
         if not end.covers(source):
             # The client has been at a third gateway, for an unknown time.
             return
-        since_ns = (context.evidence.first_heard_ns or context.evidence.heard_ns) if context else None
-        if since_ns is None:
+        at_ns, evidence = now_ns - dated.age_ms * _MS, context.evidence if context else None
+        heard_ns = (evidence.first_heard_ns or evidence.heard_ns) if evidence else None
+        if dated.is_unexplained and (at_ns > evidence.taken_ns if evidence else self._misses_gateways()):
+            # It may be the former owner's timeout, which must end nothing where the client has gone.
+            return
+        if heard_ns is None:
             # Not an order, because this gateway may be unaware of another one that serves the client.
             self._publish(end, ())
-        elif not dated.is_closed and not was_stale(dated, served_since_ns=since_ns, now_ns=now_ns):
+        elif at_ns <= heard_ns + TAKEOVER_NS:
             # mark: dated-end-ordered
-            self.order((client,))
+            self.order((client,), dated.reason)
 
     def hear_delegated_delete(self, message: DelegateDelete, *, now_ns: int) -> None:
         """Continue a former holder's DELETEs. A record that this gateway has itself takes precedence."""
@@ -372,18 +308,18 @@ class EndedSessions(FailoverComponent):
 
     def mentioned(self, sender: GatewayName, clients: Collection[ClientId]) -> None:
         """Tell a gateway which of the clients in its message have ended, ahead of any other answer."""
-        ends = list(filter(None, map(self._ends.get, clients)))
-        for end in ends:
+        for client in clients:
             # A short partition can begin and end between two reviews.
-            self._terminations.crossed(end.client)
+            self._crossed(client)
+        ends = filter(None, map(self._ends.get, clients))
         self._send(sender, [end for end in ends if end.kind is not EndKind.DOUBTFUL])
-        self._owe_dated(sender, filter(self._terminations.dated.__contains__, clients))
+        self._owe_dated(sender, filter(self._deletions.dated.__contains__, clients))
 
     def gateway_returned(self, name: GatewayName) -> None:
         """Repeat the ends whose clients may still be using their sessions."""
         for kind in (EndKind.ORDERED, EndKind.TERMINATED):
             self._send(name, list(islice(self._ends.newest(kind), _REPEATED_MAX))[::-1])
-        self._owe_dated(name, islice(reversed(self._terminations.dated), _REPEATED_MAX))
+        self._owe_dated(name, islice(reversed(self._deletions.dated), _REPEATED_MAX))
         self._announce_again(name)
 
     def hear_acknowledgement(self, sender: GatewayName, message: AcknowledgeOwnership) -> None:
@@ -412,9 +348,11 @@ class EndedSessions(FailoverComponent):
         """Have this run compare a client's record with the known ends."""
         if self._ends.get(client) is not None:
             self._unchecked[client] = None
-        if client in self._terminations.dated and self._contexts.ours(client) is not None:
+        if (context := self._contexts.single_takeover(client)) is not None:
+            context.attempt.may_have_ended |= self._early.may_have_ended(self._store.get(client))
+        if client in self._deletions.dated and self._contexts.ours(client) is not None:
             # The session has outlived the deletion, which must not be held against its next move.
-            del self._terminations.dated[client]
+            del self._deletions.dated[client]
 
     def finish(self, *, now_ns: int) -> None:
         while self._unchecked:
@@ -425,18 +363,11 @@ class EndedSessions(FailoverComponent):
                 self._send(name, ends)
         while self._dated_untold:
             name, clients = self._dated_untold.popitem()
-            for some in in_parts(self._terminations.dated_ends(clients, now_ns)):
+            dated = [end for client in clients if (end := self._deletions.dated_end(client, now_ns))]
+            for some in in_parts(dated):
                 self._outbox.send(name, EndSessions(ends=(), dated=some))
         if (unsaved := self._ends.take_unsaved()) is not None:
             self._outbox.do(unsaved)
-
-    def _end_twins(self) -> None:
-        """A former owner that restarts without the record can give its stale IKE_SA another client ID."""
-        for spis, client in self._left_behind.items():
-            twin, end = self._store.of_ike_sa(spis), self._ends.get(client)
-            if twin is not None and twin.client != client and end is not None and end.covers(twin):
-                last = end.last and replace(end.last, client=twin.client)
-                self._publish(SessionEnd(twin.client, end.kind, last), (twin.owner,))
 
     def _apply(self, client: ClientId, now_ns: int, *, is_overdue: bool = False) -> None:
         end, context = self._ends.get(client), self._contexts.ours(client)
@@ -446,8 +377,7 @@ class EndedSessions(FailoverComponent):
         if end is None or record is None or client in self._terminating:
             return
         if not end.covers(record):
-            self._terminations.crossed(client)
-            if end.last is not None and (record.presumed or record).epoch > end.last.epoch:
+            if not self._crossed(client) and end.last and (record.presumed or record).epoch > end.last.epoch:
                 self._ends.retract(end)
             return
         if end.kind is not EndKind.CLOSED:
@@ -491,29 +421,22 @@ class EndedSessions(FailoverComponent):
     def every_second(self, *, now_ns: int) -> None:
         is_cut_off = self._is_cut_off(now_ns)
         if is_in_touch := not (is_cut_off or self._misses_gateways()):
-            self._ike_daemon.age_terminations()
-        crossed = self._terminations.review(
-            is_in_touch=is_in_touch,
-            is_old_loss=not (is_cut_off or self._isolation.has_just_lost(now_ns=now_ns)),
-            has_ike_daemon=self._ike_daemon.is_running,
-            now_ns=now_ns,
+            self._early.count_second_in_touch()
+        is_old_loss = not (is_cut_off or self._isolation.has_just_lost(now_ns=now_ns))
+        crossed, dated = self._deletions.review(
+            is_in_touch=is_in_touch, is_old_loss=is_old_loss, now_ns=now_ns
         )
-        self.order(crossed)
-        dated = self._terminations.take_newly_dated()
-        for each in self._terminations.dated_ends(dated, now_ns):
-            self._judge(each, now_ns)
-            self.check(each.last.client)
-        for name in self._peers.live() if dated else ():
-            self._owe_dated(name, dated)
+        for client in crossed:
+            self._crossed(client)
+        for client, deleted in dated.items():
+            self._date(client, deleted, now_ns)
         for name in tuple(filter(self._peers.is_live, self._unannounced)):
             self._announce_again(name)
-        self._end_twins()
-        self._last_messages.every_second(now_ns)
-        if now_ns > self._departed_ns + _REMOVAL_NS:
-            self._departed.clear()
-        if now_ns > self._forced_ns + _SHUTDOWN_NS:
-            self._forced.clear()
-            self._early_forced.clear()
+        for client, twin in self._early.twins(self._store):
+            if (end := self._ends.get(client)) is not None and end.covers(twin):
+                last = end.last and replace(end.last, client=twin.client)
+                self._publish(replace(end, client=twin.client, last=last), (twin.owner,))
+        self._passed_on.pop_due(now_ns)
 
 
 def _may_have_new_owner(context: ClientContext) -> bool:

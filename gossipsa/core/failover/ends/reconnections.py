@@ -66,7 +66,9 @@ class Reconnections(FailoverComponent):
             # The client has not been asked yet, for example for want of a slot.
             self._deadlines.set(Due.REPLACED, takeover, now_ns + _UNANSWERED_NS)
         else:
-            self._outbox.report("client-replaced", client=old.client, gateway=old.owner)
+            self._outbox.report(
+                "client-replaced", client=old.client, gateway=old.owner, reason=EndReason.REPLACED
+            )
             self._ends.abandoned(old, EndReason.REPLACED)
 
 

@@ -2,8 +2,7 @@
 
 The client's response to the standby can wait in this host's socket. charon reads it when the host resumes,
 and drops the IKE_SA without a word, because the response has the ID of its own next request. The session has
-not ended then, unless that request was a DELETE. Only gossipsa's requests have a cookie, which identifies
-that response. If charon had just sent a request under that ID, the deletion may be reported as a forced one.
+not ended then. Only gossipsa's requests have a cookie, which identifies that response.
 """
 
 from collections.abc import Iterator
@@ -22,7 +21,7 @@ from gossipsa.ikev2.sa_keys import ike_keys_of
 
 _AFTER_STALL_NS = 2_000_000_000
 _READ_NS = 100_000_000
-"""charon's report can overtake gossipsa's copy of the response, and `DeleteWasBegun`, by this much."""
+"""charon's report can overtake gossipsa's copy of the response by this much."""
 
 
 class StalledDeletions:
@@ -30,7 +29,7 @@ class StalledDeletions:
 
     def __init__(self) -> None:
         self._until_ns = 0
-        self._confused: dict[ClientId, bool] = {}
+        self._confused: set[ClientId] = set()
         self._held: Timers[ClientId] = Timers()
         self._events: dict[ClientId, ClientDeleted] = {}
 
@@ -47,16 +46,11 @@ class StalledDeletions:
         with suppress(CallerError, PeerError):
             payloads = open_message(data, ike_keys_of(ike_sa)).payloads
             if any(isinstance(each, Notify) and each.type == NotifyType.COOKIE2 for each in payloads):
-                self._confused.setdefault(context.client, True)
-
-    def delete_was_begun(self, client: ClientId | None) -> None:
-        if client in self._confused or client in self._events:
-            self._confused[client] = False
+                self._confused.add(context.client)
 
     def hold(self, event: ClientDeleted, now_ns: int) -> bool:
         """Return True if `take_due` will yield this deletion of an owned client."""
-        may_be_confused = event.how in (Deletion.CLOSED, Deletion.FORCED) or event.is_premature
-        if now_ns >= self._until_ns or not may_be_confused:
+        if now_ns >= self._until_ns or event.how not in (Deletion.DROPPED, Deletion.TIMEOUT):
             return False
         self._events[event.client] = event
         self._held.set(event.client, now_ns + _READ_NS)
@@ -68,4 +62,4 @@ class StalledDeletions:
     def take_due(self, *, now_ns: int) -> Iterator[tuple[ClientDeleted, bool]]:
         """Yield the deletions whose wait is over, each with True if its client is to be released instead."""
         for client in self._held.pop_due(now_ns):
-            yield self._events.pop(client), self._confused.get(client, False)
+            yield self._events.pop(client), client in self._confused

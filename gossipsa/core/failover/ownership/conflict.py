@@ -31,6 +31,7 @@ from gossipsa.core.failover.state.states import AT_TARGET, Event, State
 from gossipsa.core.failover.takeover.announcer import Announcer
 from gossipsa.core.failover.takeover.installing import Removals
 from gossipsa.core.failover.virtual_ips.route_generations import route_of
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.failover_messages import AnnounceOwnership, Ownership
 from gossipsa.core.model.presumption import digest_of
 from gossipsa.core.model.record import ClientRecord
@@ -272,6 +273,8 @@ class Conflicts(FailoverComponent):
         if not is_certain or context.record.first_untaken is not None:
             self._notices.leave_to(context.record, successor.gateway, successor.connection)
         self._pass_last_record(context, successor)
+        if successor.connection is not None and not successor.is_same:
+            self._outbox.report_gone(context.record, EndReason.REPLACED)
         if context.state is State.ACTIVATING:
             # The takeover is still running, and removes its own SAs.
             self._report_yielded(context)

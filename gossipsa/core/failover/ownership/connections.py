@@ -27,6 +27,7 @@ from gossipsa.core.failover.state.part import FailoverComponent, FailoverDepende
 from gossipsa.core.failover.takeover.takeovers import Takeovers
 from gossipsa.core.failover.virtual_ips.route_generations import RouteGenerations
 from gossipsa.core.model.effects import NoteClientNetworks
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.failover_messages import AnnounceOwnership, Ownership
 from gossipsa.core.model.members import is_current, is_responsive
 from gossipsa.core.model.record import ClientRecord
@@ -325,7 +326,8 @@ class Connections(FailoverComponent):
 
     def _drop_replaced(self, old: ClientRecord, new: ClientRecord, now_ns: int) -> None:
         """Drop a replaced copy. If its replacement is owned here, tell the other replicas to do so too."""
-        self._outbox.report("client-replaced", client=old.client, gateway=old.owner)
+        reason = None if new.state.shares_ike_sa(old.state) else EndReason.REPLACED
+        self._outbox.report("client-replaced", client=old.client, gateway=old.owner, reason=reason)
         if new.owner != self._me.gateway and new.state.shares_ike_sa(old.state):
             self._takeovers.leave_to_twin(old.client, new.owner, RecordVersion.of(new))
         self._takeovers.drop_copy(old.client, old.epoch, now_ns=now_ns)

@@ -243,7 +243,10 @@ class Adoption(FailoverComponent):
             if client in self._inherited.on_trial:
                 returned = self._inherited.on_trial.pop(client)
                 if not is_present:
-                    self._returned += [returned] if returned else []
+                    if returned:
+                        self._returned.append(returned)
+                    else:
+                        self._ended_sessions.end_returned(record, now_ns)
                     continue
             if self._is_owned(record) or (not is_present and self._discard_if_moot(record)):
                 continue

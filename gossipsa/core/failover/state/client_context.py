@@ -55,6 +55,10 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
     """The peer's other connections that were already known when this client connected here."""
     beside: frozenset[ClientId] = frozenset()
     """The peer's other connections that the former owner had at the same time as this one."""
+    skipped_ns: int | None = None
+    """When a request last arrived whose message ID was ahead. It was not authenticated."""
+    taken_ns: int = 0
+    """When this gateway became the owner of `taken`."""
     taken: ClientRecord | None = None
     """The former owner's record at the time of the takeover. That gateway may still have its SAs."""
     former: GatewayInstance | None = None
@@ -110,6 +114,7 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
 
     def taken_over(self, record: ClientRecord, now_ns: int) -> None:
         """Record that the client has answered a redirect. `record` is the former owner's."""
+        self.taken_ns = now_ns
         self.taken, self.former, self.heard_ns = (
             record,
             GatewayInstance(record.owner, record.epoch.boot),

@@ -248,7 +248,7 @@ class Switchovers(FailoverComponent):
         self._contexts.wait(context, until_ns=now_ns + _LEAVING_NS)
         record = self._conflicts.disown(context, phase.left[1], now_ns=now_ns)
         self._departures.switched_over(record, phase.left[1], now_ns)
-        self._ended_sessions.departed(record, now_ns, is_switchover=True)
+        self._ended_sessions.passed_on(record.client, now_ns)
         if phase.copy is not None:
             self._store.put(phase.copy)
         if phase.serves:

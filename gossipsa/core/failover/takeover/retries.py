@@ -99,8 +99,7 @@ class TakeoverRetries(FailoverComponent):
                 # A restarted owner did not get this record if the client was installed here when it asked.
                 self._notices.remind_restarted_owner(record)
             return
-        may_have_ended = attempt.may_have_ended or self._ike_daemon.has_terminated(record)
-        if may_have_ended and context.cause is Event.REMOVED and not attempt.failure:
+        if attempt.may_have_ended and context.cause is Event.REMOVED and not attempt.failure:
             for replica in record.replicas:
                 self._outbox.send(replica.gateway, DropRecords(versions=(RecordVersion.of(record),)))
             self._give_up(context, now_ns)

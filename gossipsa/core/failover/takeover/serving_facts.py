@@ -120,7 +120,7 @@ class ClientFacts(Facts):
         self.is_switchover = attempt.consented
         self.is_from_ticket = attempt.is_from_ticket
         self.is_in_crowd = attempt.is_in_crowd
-        self.may_have_ended = attempt.may_have_ended or shared.ike_daemon.has_terminated(attempt.record)
+        self.may_have_ended = attempt.may_have_ended
         self.has_reconnected = attempt.may_be_replaced
         self.has_failed_to_install = bool(attempt.failure)
         self.has_responded = redirect is not None and redirect.next_message_id > 0

@@ -2,11 +2,14 @@
 
 import logging
 import math
+from functools import partial
 
 import trio
 
 from gossipsa.backends.strongswan.adapter import Charon
-from gossipsa.core.model.effects import RememberEnds, TerminateClient
+from gossipsa.backends.strongswan.exporting.stop_marker import STOP_MARKER
+from gossipsa.core.model.effects import RememberEnds, Report, TerminateClient
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.inputs import EndsRestored
 from gossipsa.daemon.admin.request import Request
 from gossipsa.daemon.admin.session_search import search_texts
@@ -33,6 +36,9 @@ class EndsTask(Task):
         self.effects = {RememberEnds: self._file.keep, TerminateClient: wanted.send_nowait}
         self.requests["disconnect"] = self._disconnect
         if isinstance(daemon.ike, Charon):
+            marker = daemon.configuration().admin_socket.with_name(STOP_MARKER)
+            daemon.ike.follower.deletions.stop_marker = marker
+            self.events = {"radius-session-expired": partial(_note_expiry, daemon.ike)}
             requests = daemon.ike.follower.requests
             requests.is_followed = True
             self.hears_clients = lambda datagram: requests.hear(decode_header(datagram.data))
@@ -65,3 +71,8 @@ class EndsTask(Task):
                     await self._daemon.ike.terminate(effect.client)
             except IkeDaemonError as error:
                 logger.info("charon has not terminated client %s: %s", effect.client.hex(), error)
+
+
+def _note_expiry(charon: Charon, report: Report) -> None:
+    if report.client is not None:
+        charon.intend((charon.follower.table.ike_sa_of(report.client),), EndReason.EXPIRED)

@@ -22,6 +22,7 @@ from gossipsa.backends.strongswan.vici.sa_listing import ListedConnection, Liste
 from gossipsa.backends.strongswan.vici.vici import ViciCommands
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.inspection.inspection import Inspection
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.inputs import CapabilitiesChanged, IkeDaemonStarted, TrapsConfigured
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.settings import AddressSettings
@@ -295,6 +296,7 @@ class Initiator:
         """End an IKE_SA without its close action, and remember that its children are wanted."""
         logger.info("terminating IKE_SA %s[%s]: %s", sa.connection, sa.unique_id, why)
         self._used.setdefault(sa.connection, set()).update(children)
+        self._charon.intend((sa.spis,), EndReason.RECONNECTING)
         with suppress(CharonRefusedError):  # It has ended by itself.
             await self._commands.request(
                 "terminate", {"ike-id": sa.unique_id, "force": "yes", "timeout": "-1"}

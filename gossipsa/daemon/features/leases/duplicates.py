@@ -10,6 +10,7 @@ import trio
 from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.backends.strongswan.files.pool_listing import Pool
 from gossipsa.core.model.effects import Report
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.daemon.features.leases.clashes import ATTACHMENT, losers, of_pool, tenant_of
 from gossipsa.daemon.features.leases.exchange import TENANTS_MAX
@@ -77,7 +78,7 @@ class Duplicates:
                 await self._host.delay_new_clients()
                 self._disconnected[client] = record, now_s
                 try:
-                    await self._charon.delete_ike_sa(client)
+                    await self._charon.delete_ike_sa(client, EndReason.DUPLICATE_ADDRESS)
                 except IkeDaemonError:
                     self._disconnected.pop(client, None)
 

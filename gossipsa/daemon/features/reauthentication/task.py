@@ -18,6 +18,7 @@ from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.backends.strongswan.vici.sa_listing import ListedConnection
 from gossipsa.core.model.attachments import OWN_PREFIX
 from gossipsa.core.model.effects import OwnedClientChanged
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.daemon.clients.owned_clients import OwnedClients
 from gossipsa.daemon.doctor.host_facts import is_clock_synchronised
@@ -113,7 +114,7 @@ class ReauthenticationTask(Task):
         deadline.next_step_s = trio.current_time() + _RETRY_S
         try:
             if deadline.has_asked:
-                await self._charon.delete_ike_sa(client)
+                await self._charon.delete_ike_sa(client, EndReason.NOT_REAUTHENTICATED)
                 logger.info("client %s has not reauthenticated in time; deleting its IKE_SA", client.hex())
                 over_s = None
             else:

@@ -11,11 +11,9 @@ import pytest
 import trio
 
 from gossipsa.backends.ike_daemon import ActivateIkeSa, ImportClient
-from gossipsa.backends.strongswan.exporting import unseen_deletions
-from gossipsa.backends.strongswan.exporting.sweep import Sweep
 from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE
-from gossipsa.core.model.inputs import DeleteWasBegun, Deletion, TerminationsFound
+from gossipsa.core.model.inputs import Deletion
 from gossipsa.ikev2.header import decode_header
 from tests.backends.strongswan.exporting.test_agreement import QUIET
 from tests.backends.strongswan.real_charon import connect, needs_charon
@@ -53,7 +51,7 @@ async def test_unanswered_delete_ends_the_session(gateway, client, earlier):
             await follower.until(lambda: "retransmit 1" in gateway.log)
         await gateway.request(*TERMINATE)
         await follower.until(lambda: bool(follower.deletions))
-        assert follower.deletions == {name: Deletion.PENDING}
+        assert follower.deletions == {name: Deletion.TERMINATED}
         assert "giving up" not in gateway.log
 
 
@@ -62,129 +60,7 @@ async def test_delete_is_found_when_the_client_moves(gateway, client):
         await gateway.request(*TERMINATE)
         await follower.until(lambda: follower.state.ike_sa.message_id_initiator > 0)
         await follower.charon.forget_clients([name])
-        await follower.until(lambda: follower.deletions == {name: Deletion.PENDING})
-
-
-@pytest.mark.parametrize("by_gateway", [True, False])
-async def test_only_charons_own_delete_is_reported_as_begun(gateway, client, by_gateway):
-    await gateway.start()
-    async with beside(gateway) as follower:
-        await connect(client, 0, QUIET)
-        name, state = await follower.only_client()
-        await gateway.request("rekey", {"child": "net"})
-        await follower.until(lambda: "CHILD_SA closed" in gateway.log)
-        await (gateway.request(*TERMINATE) if by_gateway else client.request("terminate", {"ike-id": "1"}))
-        await follower.until(lambda: name in follower.deletions)
-        await trio.sleep(0.3)
-        begun = [each for each in follower.daemon_events if isinstance(each, DeleteWasBegun)]
-        assert begun == [DeleteWasBegun(state.ike_sa.spis)] * by_gateway
-
-
-async def test_forced_termination_is_told_from_a_timeout(gateway, client):
-    async with with_sleeper(gateway, client) as (follower, name):
-        await follower.charon.terminate(name)
-        await follower.until(lambda: follower.deletions == {name: Deletion.FORCED})
-
-
-@pytest.mark.parametrize("has_default_timeouts", [False, True])
-async def test_forced_termination_behind_an_overdue_request_is_premature(
-    gateway, client, has_default_timeouts
-):
-    async with with_sleeper(gateway, client) as (follower, name):
-        follower.charon.follower.requests.has_default_timeouts = has_default_timeouts
-        await gateway.request("rekey", {"child": "net"})
-        await follower.until(lambda: "retransmit 3" in gateway.log)
-        await follower.charon.terminate(name)
-        await follower.until(lambda: follower.deletions == {name: Deletion.TIMEOUT})
-        assert follower.last_deletion.is_premature == has_default_timeouts
-
-
-@pytest.mark.parametrize("cause", ["force", "force-and-restart", "timeout"])
-async def test_backlog_shows_only_a_forced_termination_by_the_running_charon(
-    gateway, client, cause, monkeypatch
-):
-    # A loaded host can preempt charon for longer than the real limit.
-    monkeypatch.setattr(unseen_deletions, "AT_ONCE_S", 0.15)
-    await gateway.start()
-    held = held_socket()
-    async with beside(gateway, inherited=held.dup()) as follower:
-        await connect(client, 0, QUIET)
-        name, state = await follower.only_client()
-    client.freeze()
-    if cause == "timeout":
-        await gateway.request("rekey", {"child": "net"})
-        await follower.until(lambda: "giving up" in gateway.log)
-    else:
-        await gateway.request("terminate", {"ike": "rw", "force": "yes", "timeout": "-1"})
-    await trio.sleep(0.5)
-    if cause == "force-and-restart":
-        await gateway.kill()
-        await gateway.start()
-    async with beside(gateway, inherited=held) as follower:
-        await follower.charon.adopt_clients([ImportClient(client=name, state=state)])
-        await follower.until(lambda: name in follower.deletions)
-    is_forced = cause == "force"
-    assert follower.deletions[name] is (Deletion.FORCED if is_forced else Deletion.CLOSED)
-    assert (follower.last_deletion.age_ns > 400_000_000) == is_forced
-
-
-@pytest.mark.parametrize(
-    ("cause", "how"),
-    [
-        ("unanswered", Deletion.PENDING),
-        ("still-open", Deletion.PENDING),
-        ("force", Deletion.FORCED),
-        ("rekey-and-force", Deletion.FORCED),
-        ("quit", Deletion.CLOSED),
-    ],
-)
-async def test_end_before_the_record_returns_is_reported_with_its_age(
-    gateway, client, cause, how, monkeypatch
-):
-    monkeypatch.setattr(unseen_deletions, "AT_ONCE_S", 0.15)
-    # The end comes before charon has repeated the IKE_SA.
-    monkeypatch.setattr(Sweep, "want", lambda _: None)
-    await gateway.start()
-    held = held_socket()
-    async with beside(gateway, inherited=held.dup()) as follower:
-        await connect(client, 0, QUIET)
-        name, state = await follower.only_client()
-    force = ("terminate", {"ike": "rw", "force": "yes", "timeout": "-1"})
-    if cause == "rekey-and-force":
-        await gateway.request("rekey", {"ike": "rw"})
-        await follower.until(lambda: "IKE_SA deleted" in gateway.log)
-        await gateway.request(*force)
-    if how is Deletion.PENDING:
-        client.freeze()
-        await gateway.request(*TERMINATE)
-    async with beside(gateway, inherited=held) as follower:
-        follower.charon.follower.requests.is_followed = True
-        await follower.charon.adopt_clients([])
-        if cause == "force":
-            await gateway.request(*force)
-        elif cause == "quit":
-            await client.request("terminate", {"ike-id": "1"})
-        elif cause == "unanswered":
-            await follower.until(lambda: "giving up" in gateway.log)
-        await trio.sleep(0.5)
-        await follower.charon.adopt_clients([ImportClient(client=name, state=state)])
-        await follower.until(lambda: name in follower.deletions)
-    assert follower.deletions[name] is how
-    assert follower.last_deletion.age_ns > 400_000_000
-
-
-async def test_forced_termination_without_a_record_is_reported_by_its_ike_sa(gateway, client, monkeypatch):
-    monkeypatch.setattr(unseen_deletions, "AT_ONCE_S", 0.15)
-    await gateway.start()
-    held = held_socket()
-    async with beside(gateway, inherited=held.dup()) as follower:
-        await connect(client, 0, QUIET)
-        _, state = await follower.only_client()
-    await gateway.request("terminate", {"ike": "rw", "force": "yes", "timeout": "-1"})
-    await trio.sleep(0.3)
-    async with beside(gateway, inherited=held) as follower:
-        await follower.charon.adopt_clients([])
-        await follower.until(lambda: TerminationsFound((state.ike_sa.spis,)) in follower.daemon_events)
+        await follower.until(lambda: follower.deletions == {name: Deletion.TERMINATED})
 
 
 async def test_radius_disconnect_request_ends_a_sleepers_session(gateway, client):
@@ -197,7 +73,7 @@ async def test_radius_disconnect_request_ends_a_sleepers_session(gateway, client
         with trio.socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as server, trio.fail_after(10):
             await server.sendto(request, ("127.0.0.1", 3799))
             assert (await server.recv(4096))[0] == 41, "Disconnect-ACK"
-        await follower.until(lambda: follower.deletions == {name: Deletion.PENDING})
+        await follower.until(lambda: follower.deletions == {name: Deletion.TERMINATED})
 
 
 @pytest.mark.parametrize("sees_response_first", [False, True])
@@ -253,4 +129,4 @@ async def test_delete_that_begins_during_the_last_listing_is_found(gateway, clie
         monkeypatch.setattr(requests, "_take", take_and_terminate_the_other)
         await gateway.request("terminate", {"ike-id": "1", "timeout": "-1"})
         await follower.charon.forget_clients(names)
-        await follower.until(lambda: follower.deletions == dict.fromkeys(names, Deletion.PENDING))
+        await follower.until(lambda: follower.deletions == dict.fromkeys(names, Deletion.TERMINATED))

@@ -8,7 +8,7 @@ from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.ends import DelegateDelete, EndKind, EndSessions, SessionEnd
 from gossipsa.core.model.failover_messages import Ownership
-from gossipsa.core.model.inputs import Deletion
+from gossipsa.core.model.inputs import ClientDeleted, Deletion
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.identifiers import Endpoint, Epoch
 from gossipsa.ikev2.message import Message, open_message, peek_header, seal_message
@@ -76,7 +76,9 @@ def test_only_an_order_uses_message_ids_that_a_later_owner_could_have_reached(ki
 def test_owner_that_has_terminated_a_session_uses_no_later_message_id():
     gateway = OneGateway("")
     gateway.own().note_heard_at(ELSEWHERE)
-    gateway.ended_sessions.deleted(CLIENT, Deletion.FORCED, is_stopping=False, now_ns=NOW)
+    gateway.ended_sessions.deleted(
+        ClientDeleted(CLIENT, Deletion.TERMINATED, has_sent_delete=True), now_ns=NOW
+    )
     requests = sent(gateway)
     assert max(peek_header(each.data).message_id for each in requests) == IKE_SA.message_id_initiator
     assert {each.destination for each in requests} == {ELSEWHERE}

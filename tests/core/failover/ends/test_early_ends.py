@@ -3,7 +3,13 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.model.inputs import ClientChanged, ClientDeleted, ClientsAdopted, Deletion
+from gossipsa.core.model.inputs import (
+    ClientChanged,
+    ClientDeleted,
+    ClientsAdopted,
+    Deletion,
+    TerminationsFound,
+)
 from gossipsa.ipsec.security_association import Identity, IkeSpis
 from tests.core.failover.recovery.test_adoption import BEFORE, Anew
 from tests.hostile.test_misbehaving_gateway import client_of, make_record
@@ -33,13 +39,22 @@ def is_released(state, how, record=RECORD):
 
 @pytest.mark.parametrize("how", Deletion)
 @pytest.mark.parametrize("state", [BARE, REKEYED], ids=["same-ike-sa", "rekeyed"])
-def test_record_of_an_ended_session_is_not_released(state, how):
-    assert not is_released(state, how)
+def test_record_of_an_ended_session_is_released_only_after_a_shutdown(state, how):
+    assert is_released(state, how) == (how is Deletion.SHUTDOWN)
 
 
 def test_record_of_another_peer_is_released():
-    assert is_released(with_ike_sa(REKEYED, remote_identity=Identity(2, b"other")), Deletion.PENDING)
+    assert is_released(with_ike_sa(REKEYED, remote_identity=Identity(2, b"other")), Deletion.TERMINATED)
 
 
 def test_end_of_a_new_connection_says_nothing_of_an_earlier_one():
-    assert is_released(with_ike_sa(REKEYED, message_id_initiator=0), Deletion.PENDING)
+    assert is_released(with_ike_sa(REKEYED, message_id_initiator=0), Deletion.TERMINATED)
+
+
+def test_record_of_an_ike_sa_that_ended_without_a_client_is_reported_as_gone():
+    anew = Anew()
+    anew.feed(TerminationsFound((RECORD.state.ike_sa.spis,), Deletion.UNSEEN))
+    anew.get_back([RECORD])
+    anew.feed(ClientsAdopted(clients=(), absent=(RECORD.client,), counters=()))
+    assert "client-gone" in anew.reports
+    assert "client-released" not in anew.reports

@@ -9,7 +9,7 @@ from gossipsa.core.model.effects import RememberEnds, RemoveClient, Report, Term
 from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.ends import DatedEnd, EndKind, EndSessions, SessionEnd
 from gossipsa.core.model.failover_messages import Ownership
-from gossipsa.core.model.inputs import Deletion
+from gossipsa.core.model.inputs import ClientDeleted, Deletion, TerminationsFound
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.identifiers import Epoch
 from tests.core.failover.one_gateway import (
@@ -29,6 +29,14 @@ from tests.core.failover.one_gateway import (
 )
 
 DOUBTFUL, CLOSED, TERMINATED, ORDERED = EndKind
+REASONS = {
+    Deletion.TERMINATED: EndReason.TERMINATED,
+    Deletion.ACKNOWLEDGED: EndReason.TERMINATED,
+    Deletion.CLIENT: EndReason.CLIENT,
+    Deletion.TIMEOUT: EndReason.TIMEOUT,
+    Deletion.DROPPED: EndReason.UNKNOWN,
+    Deletion.SHUTDOWN: EndReason.SHUTDOWN,
+}
 MOVED = record_of(ME, 3, former_owners=(OWNER.gateway,))
 
 
@@ -47,15 +55,16 @@ def hear(gateway, end):
     gateway.ended_sessions.hear(EndSessions(ends=(end,)), now_ns=NOW)
 
 
-def delete(gateway, how, *, is_stopping=False):
-    gateway.ended_sessions.deleted(CLIENT, how, is_stopping=is_stopping, now_ns=NOW)
-    if context := gateway.contexts.ours(CLIENT):
+def delete(gateway, how, now_ns=NOW, client=CLIENT, **facts):
+    gateway.ended_sessions.deleted(ClientDeleted(client, how, **facts), now_ns=now_ns)
+    if context := gateway.contexts.ours(client):
         gateway.contexts.disown(context)
-    gateway.ended_sessions.finish(now_ns=NOW)
-    return gateway.ended.get(CLIENT)
+    gateway.ended_sessions.finish(now_ns=now_ns)
+    return gateway.ended.get(client)
 
 
 def arrange(gateway, situation):
+    gateway.ended_sessions.every_second(now_ns=NOW)
     context = gateway.own(MOVED, copies=(SPARE,))
     if "missing" in situation or "isolated" in situation:
         gateway.peers.fail(REPLICA)
@@ -78,28 +87,28 @@ def arrange(gateway, situation):
 @pytest.mark.parametrize(
     ("how", "situation", "kind"),
     [
-        (Deletion.CLOSED, "", CLOSED),
-        (Deletion.CLOSED, "missing", CLOSED),
-        (Deletion.CLOSED, "isolated", DOUBTFUL),
-        (Deletion.CLOSED, "isolated, proven", CLOSED),
-        (Deletion.CLOSED, "contested", DOUBTFUL),
-        (Deletion.CLOSED, "adopted", CLOSED),
-        (Deletion.CLOSED, "first epoch", CLOSED),
-        (Deletion.CLOSED, "adopted, first epoch", DOUBTFUL),
+        (Deletion.CLIENT, "", CLOSED),
+        (Deletion.CLIENT, "missing", CLOSED),
+        (Deletion.CLIENT, "isolated", DOUBTFUL),
+        (Deletion.CLIENT, "isolated, proven", CLOSED),
+        (Deletion.ACKNOWLEDGED, "", CLOSED),
+        (Deletion.DROPPED, "contested", DOUBTFUL),
+        (Deletion.DROPPED, "adopted", CLOSED),
+        (Deletion.DROPPED, "first epoch", CLOSED),
+        (Deletion.DROPPED, "adopted, first epoch", DOUBTFUL),
         (Deletion.TIMEOUT, "", CLOSED),
         (Deletion.TIMEOUT, "missing", DOUBTFUL),
-        (Deletion.FORCED, "", TERMINATED),
-        (Deletion.FORCED, "stopping", DOUBTFUL),
-        (Deletion.PENDING, "stopping", TERMINATED),
-        (Deletion.PENDING, "moving", ORDERED),
-        (Deletion.PENDING, "cut off", DOUBTFUL),
+        (Deletion.TIMEOUT, "moving", CLOSED),
+        (Deletion.SHUTDOWN, "", DOUBTFUL),
+        (Deletion.SHUTDOWN, "moving", DOUBTFUL),
+        (Deletion.TERMINATED, "", TERMINATED),
+        (Deletion.TERMINATED, "isolated", TERMINATED),
+        (Deletion.TERMINATED, "cut off", DOUBTFUL),
     ],
 )
 def test_end_is_stored_and_announced_as_far_as_it_is_certain(gateway, how, situation, kind):
-    reason = EndReason.TERMINATED if how is Deletion.PENDING else EndReason.UNKNOWN
-    reason = EndReason.SHUTDOWN if "stopping" in situation else reason
-    end = end_of(kind, arrange(gateway, situation).record, reason=reason)
-    assert delete(gateway, how, is_stopping="stopping" in situation) == end
+    end = end_of(kind, arrange(gateway, situation).record, reason=REASONS[how])
+    assert delete(gateway, how) == end
     assert gateway.done(RememberEnds) == [RememberEnds(ends=(end,))]
     assert gateway.sent(EndSessions) == dict.fromkeys(
         () if kind is DOUBTFUL else (SPARE, OWNER), EndSessions(ends=(end,))
@@ -114,70 +123,89 @@ def test_end_is_stored_and_announced_as_far_as_it_is_certain(gateway, how, situa
     [
         (Deletion.TIMEOUT, "isolated", True),
         (Deletion.TIMEOUT, "missing, cut off", True),
-        (Deletion.FORCED, "isolated, stopping", True),
+        (Deletion.SHUTDOWN, "isolated", True),
         (Deletion.TIMEOUT, "missing", False),
         (Deletion.TIMEOUT, "cut off", False),
-        (Deletion.CLOSED, "isolated", False),
+        (Deletion.CLIENT, "isolated", False),
     ],
 )
 def test_isolated_gateway_leaves_the_copies_to_the_standbys(gateway, how, situation, is_released):
     arrange(gateway, situation)
-    delete(gateway, how, is_stopping="stopping" in situation)
+    delete(gateway, how)
     assert gateway.replicator.is_released(CLIENT) == is_released
 
 
 @pytest.mark.parametrize("record", [record_of(ME), replace(presumed(), former_owners=(OWNER.gateway,))])
 def test_doubtful_end_is_kept_only_as_evidence_against_a_former_owner(gateway, record):
     gateway.own(record)
-    assert delete(gateway, Deletion.CLOSED, is_stopping=True) is None
+    assert delete(gateway, Deletion.SHUTDOWN) is None
 
 
 def test_end_without_replicas_gets_two_witnesses(gateway):
+    gateway.ended_sessions.every_second(now_ns=NOW)
     gateway.own()
-    delete(gateway, Deletion.CLOSED)
+    delete(gateway, Deletion.CLIENT)
     assert set(gateway.sent(EndSessions)) == {OWNER, REPLICA}
 
 
-@pytest.mark.parametrize(
-    ("how", "situation", "after_s", "stays"),
-    [
-        (Deletion.FORCED, "isolated", 10, False),
-        (Deletion.FORCED, "isolated", 11, True),
-        (Deletion.FORCED, "", 1, True),
-        (Deletion.FORCED, "missing, contested", 1, True),
-        (Deletion.PENDING, "isolated", 1, True),
-    ],
-)
-def test_shutdown_behind_a_partition_terminates_no_session(gateway, how, situation, after_s, stays):
+@pytest.mark.parametrize("how", [Deletion.TERMINATED, Deletion.ACKNOWLEDGED, Deletion.CLIENT])
+@pytest.mark.parametrize("situation", ["moving", "contested"])
+def test_deliberate_end_that_crosses_a_move_is_ordered_with_its_reason(gateway, how, situation):
     arrange(gateway, situation)
-    delete(gateway, how)
-    gateway.ended_sessions.every_second(now_ns=NOW + after_s * S)
-    for _ in range(2):
-        gateway.ended_sessions.ike_daemon_exited(now_ns=NOW + after_s * S)
-    assert (gateway.ended.get(CLIENT) is not None) == stays
-    assert gateway.replicator.is_released(CLIENT) != stays
+    assert delete(gateway, how) == end_of(ORDERED, reason=REASONS[how])
 
 
-@pytest.mark.parametrize("kind", [TERMINATED, ORDERED])
-def test_pending_delete_follows_a_client_that_has_just_left(gateway, kind):
-    if kind is ORDERED:
-        gateway.ended_sessions.departed(MOVED, NOW, is_switchover=True)
-    else:
-        gateway.notifications.client_released(MOVED, NOW)
-    gateway.ended_sessions.every_second(now_ns=NOW + 60 * S)
-    assert delete(gateway, Deletion.FORCED) is None
-    assert delete(gateway, Deletion.PENDING) == end_of(kind, MOVED)
+def test_delete_after_a_skipped_request_may_be_that_of_a_rekey_elsewhere(gateway):
+    arrange(gateway, "contested").evidence.skipped_ns = NOW - S
+    assert delete(gateway, Deletion.CLIENT).kind is DOUBTFUL
+
+
+def test_reason_of_gossipsa_itself_comes_before_charons(gateway):
+    gateway.own()
+    assert delete(gateway, Deletion.TERMINATED, reason=EndReason.EXPIRED).reason is EndReason.EXPIRED
+    gateway.own(record_of(ME, client=OTHER, state=state_of(2)))
+    gateway.ended_sessions.order([OTHER], EndReason.DISCONNECT)
+    gateway.ended_sessions.finish(now_ns=NOW)
+    deleted = ClientDeleted(OTHER, Deletion.TERMINATED)
+    assert gateway.ended_sessions.deleted(deleted, now_ns=NOW) is EndReason.DISCONNECT
+
+
+def test_shutdown_takes_back_no_earlier_termination(gateway):
+    gateway.peers.fail(SPARE)
+    gateway.isolation.gateway_failed(SPARE.gateway, live=gateway.peers.live(), now_ns=NOW - 600 * S)
+    clients = [number.to_bytes(16) for number in range(10)]
+    for second in range(80):
+        if second % 8 == 0:
+            client = clients[second // 8]
+            gateway.own(record_of(ME, client=client, state=state_of(second + 1)))
+            how = Deletion.SHUTDOWN if client == clients[-1] else Deletion.TERMINATED
+            delete(gateway, how, NOW + second * S, client)
+        gateway.ended_sessions.every_second(now_ns=NOW + second * S)
+    assert [gateway.ended.get(each).kind for each in clients[:-1]] == [TERMINATED] * 9
+    assert gateway.ended.get(clients[-1]) is None
+
+
+def test_termination_follows_a_client_that_has_just_been_passed_on(gateway):
+    gateway.ended_sessions.passed_on(CLIENT, NOW)
+    gateway.ended_sessions.every_second(now_ns=NOW + 59 * S)
+    assert delete(gateway, Deletion.SHUTDOWN) is None
+    assert delete(gateway, Deletion.TERMINATED) == end_of(ORDERED, reason=EndReason.TERMINATED)
     assert set(gateway.sent(EndSessions)) == {OWNER, REPLICA, SPARE}
 
 
-@pytest.mark.parametrize(
-    "change",
-    [OneGateway.pull_cable, lambda gateway: gateway.ended_sessions.every_second(now_ns=NOW + 61 * S)],
-)
-def test_late_or_isolated_former_owner_ends_nothing(gateway, change):
-    gateway.ended_sessions.departed(MOVED, NOW)
-    change(gateway)
-    assert delete(gateway, Deletion.PENDING) is None
+def test_late_former_owner_only_dates_its_termination(gateway):
+    gateway.pull_cable()
+    gateway.ended_sessions.passed_on(CLIENT, NOW)
+    gateway.ended_sessions.every_second(now_ns=NOW + 61 * S)
+    assert delete(gateway, Deletion.TERMINATED, NOW + 61 * S) is None
+    assert not any(each.ends for each in gateway.sent(EndSessions).values())
+
+
+def test_deletion_in_the_backlog_is_only_dated(gateway):
+    record = gateway.own(MOVED).record
+    assert delete(gateway, Deletion.UNSEEN, age_ns=7 * S).kind is DOUBTFUL
+    message = EndSessions(ends=(), dated=(DatedEnd(Ownership.of(record), 7_000, is_unexplained=True),))
+    assert gateway.sent(EndSessions) == dict.fromkeys((OWNER, REPLICA, SPARE), message)
 
 
 @pytest.mark.parametrize("is_end_first", [False, True])
@@ -241,7 +269,7 @@ def test_stored_ends_apply_to_the_records_that_came_first():
     gateway.ended_sessions.finish(now_ns=NOW)
     assert gateway.outbox.effects == [TerminateClient(client=CLIENT)]
     assert OTHER not in gateway.store
-    delete(gateway, Deletion.FORCED)
+    delete(gateway, Deletion.TERMINATED)
     assert gateway.ended_sessions.next_deadline_ns(now_ns=0) is None
 
 
@@ -255,7 +283,7 @@ def test_session_ends_without_charon_if_need_be(obstacle):
         gateway.ike_daemon.stopped()
     elif obstacle == "not imported":
         gateway.imports.awaited([CLIENT])
-    gateway.ended_sessions.order([CLIENT])
+    gateway.ended_sessions.order([CLIENT], EndReason.DISCONNECT)
     gateway.ended_sessions.finish(now_ns=NOW)
     assert set(gateway.sent(EndSessions)) == {OWNER, REPLICA, SPARE}
     assert context.is_ours == (obstacle == "no answer")
@@ -322,7 +350,7 @@ def test_dated_end_counts_unless_the_client_had_long_left(gateway, taken, served
 
 @pytest.mark.parametrize("is_back", [False, True])
 def test_dated_end_is_forgotten_when_the_session_returns(gateway, is_back):
-    gateway.ended_sessions.deleted(CLIENT, Deletion.PENDING, is_stopping=False, age_ns=S, now_ns=NOW)
+    gateway.ended_sessions.deleted(ClientDeleted(CLIENT, Deletion.UNSEEN, S), now_ns=NOW)
     gateway.ended_sessions.every_second(now_ns=NOW)
     if is_back:
         gateway.own(MOVED)
@@ -336,14 +364,13 @@ def end_early(gateway, how):
 
 
 def test_early_end_applies_only_to_records_of_an_earlier_instance(gateway):
-    end_early(gateway, Deletion.PENDING)
+    end_early(gateway, Deletion.TERMINATED)
     assert not gateway.ended_sessions.end_returned(record_of(ME, 4), NOW)
     assert gateway.ended_sessions.end_returned(record_of(), NOW)
 
 
-def test_early_end_is_taken_back_if_it_was_a_shutdown(gateway):
-    end_early(gateway, Deletion.FORCED)
-    gateway.ended_sessions.ike_daemon_exited(now_ns=NOW)
+def test_early_shutdown_ends_no_record(gateway):
+    end_early(gateway, Deletion.SHUTDOWN)
     assert not gateway.ended_sessions.end_returned(record_of(), NOW)
 
 
@@ -353,12 +380,15 @@ def test_early_timeout_of_a_gateway_that_is_cut_off_ends_no_record(gateway):
     assert not gateway.ended_sessions.end_returned(record_of(), NOW)
 
 
-@pytest.mark.parametrize(("is_heard", "kind"), [(False, CLOSED), (True, None)])
-def test_dated_close_ends_only_a_client_that_was_not_heard(gateway, is_heard, kind):
-    context = gateway.own(MOVED)
-    context.evidence.taken = record_of()
-    context.evidence.heard_ns = NOW if is_heard else None
-    dated = DatedEnd(Ownership.of(record_of()), 0, is_closed=True)
+@pytest.mark.parametrize(
+    ("is_heard", "age_s", "kind"),
+    [(False, 6, TERMINATED), (True, 6, ORDERED), (False, 4, None), (True, 4, None)],
+)
+def test_unexplained_deletion_counts_only_before_the_takeover(gateway, is_heard, age_s, kind):
+    evidence = gateway.own(MOVED).evidence
+    evidence.taken_over(record_of(), NOW - 5 * S)
+    evidence.heard_ns = NOW if is_heard else None
+    dated = DatedEnd(Ownership.of(record_of()), age_s * 1_000, is_unexplained=True)
     gateway.ended_sessions.hear(EndSessions(ends=(), dated=(dated,)), now_ns=NOW)
     end = gateway.ended.get(CLIENT)
     assert (end and end.kind) == kind
@@ -367,8 +397,8 @@ def test_dated_close_ends_only_a_client_that_was_not_heard(gateway, is_heard, ki
 @pytest.mark.parametrize(("situation", "is_kept"), [("", False), ("missing", True)])
 def test_termination_without_a_record_is_forgotten_after_a_minute_in_touch(gateway, situation, is_kept):
     arrange(gateway, situation)
-    gateway.ike_daemon.found_terminations((STATE.ike_sa.spis,))
+    gateway.ended_sessions.found(TerminationsFound((STATE.ike_sa.spis,)), now_ns=NOW)
     for second in range(60):
-        assert gateway.ike_daemon.has_terminated(MOVED)
+        assert gateway.ended_sessions._early.may_have_ended(MOVED)
         gateway.ended_sessions.every_second(now_ns=NOW + second * S)
-    assert gateway.ike_daemon.has_terminated(MOVED) == is_kept
+    assert gateway.ended_sessions._early.may_have_ended(MOVED) == is_kept

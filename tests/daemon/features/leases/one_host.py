@@ -66,7 +66,7 @@ class Charon:
     def virtual_addresses(self):
         return [address for each in self.states.values() for address in each.ike_sa.virtual_addresses]
 
-    async def delete_ike_sa(self, client):
+    async def delete_ike_sa(self, client, reason):
         self._check()
         self.deleted.append(client)
 
