@@ -717,7 +717,7 @@ class Host:
         self.deleted_unseen.append(known)
 
     def shut_down_ike_daemon(self, *, is_announced: bool = True) -> None:
-        """Stop the IKE daemon in good order. Without the stop marker, its whole backlog may be the shutdown."""
+        """Stop the IKE daemon. Without the stop marker, its whole backlog may be the shutdown."""
         if self.ike_daemon is not None:
             self.ike_daemon.shut_down()
         for known in () if is_announced else self.deleted_unseen:

@@ -176,7 +176,8 @@ def test_session_that_ends_before_its_record_returns_stays_ended(faults, store):
 
 @pytest.mark.parametrize("end", ["quit c1", "terminate c1 force"])
 def test_end_at_the_new_owner_reaches_a_former_owner_that_knows_another_client_id(end):
-    text = f"g2 c3; 0 nostore; 0 defer 2000; 100 rekey c1 ike; 1000 unplug g1 +13077; 2000 kill g1 +1000; 3512 {end}"
+    faults = "100 rekey c1 ike; 1000 unplug g1 +13077; 2000 kill g1 +1000"
+    text = f"g2 c3; 0 nostore; 0 defer 2000; {faults}; 3512 {end}"
     outcome, _ = judge(parse_schedule(text), 107)
     assert outcome.violation is None
     assert outcome.fates["c1"] is Fate.TERMINATED
