@@ -125,6 +125,20 @@ async def test_client_that_no_standby_reaches_waits_and_is_then_lost(tmp_path, m
         assert lost["end"] is None
 
 
+async def test_restart_and_drain_leave_each_session_one_row(tmp_path):
+    async with running_mesh(tmp_path) as mesh:
+        owner = mesh.hosts[0]
+        before = await await_states(owner, *[("current", "")] * CLIENTS)
+        await owner.stop()
+        await owner.start()
+        await until(lambda: _is_protected(owner))
+        await owner.ask({"op": "drain"})
+        await until(lambda: _has_no_clients(owner))
+        after = await await_states(owner, *[("current", "")] * CLIENTS)
+    assert [each["start"] for each in after["sessions"]] == [each["start"] for each in before["sessions"]]
+    assert all(len(each["legs"]) == 2 for each in after["sessions"])
+
+
 async def test_roaming_client_is_one_row_that_each_address_finds_in_its_own_time(tmp_path, run):
     async with running_mesh(tmp_path) as mesh:
         for remote in ("127.0.0.7", "127.0.0.8", "127.0.0.9"):
@@ -231,6 +245,14 @@ async def test_traffic_writes_nothing(tmp_path, monkeypatch):
 
 async def _true(value):
     return value
+
+
+async def _is_protected(host):
+    return await host.copies() == {"2": CLIENTS}
+
+
+async def _has_no_clients(host):
+    return "owner" not in (await host.roles()).values()
 
 
 async def _has_copies(host):
