@@ -1,11 +1,13 @@
 """The core keeps running counts or works in slices, so that no timer and no status walks all clients."""
 
 from collections import Counter
+from itertools import batched
 
 import pytest
 
 import gossipsa.core
 from gossipsa.core.gateway import Gateway
+from gossipsa.core.model.inputs import CountersRead
 from gossipsa.core.replication import audit
 from sim.addresses.service_cluster import ServiceCluster
 from sim.campaigns.standard import run_schedule
@@ -26,8 +28,14 @@ def test_no_run_and_no_status_walks_all_clients(monkeypatch, has_failed_over):
     walks = Walks(gossipsa.core, CLIENTS - 10, found.append)
 
     def watched(core, events, *, now_ns):
-        walks.before_task_step()
-        effects = handle_all(core, events, now_ns=now_ns)
+        effects = ()
+        for event in events:
+            # The daemon also passes a reading on in parts.
+            is_reading = isinstance(event, CountersRead)
+            parts = batched(event.counters if is_reading else (), 128, strict=False)
+            for part in [CountersRead(counters=each) for each in parts] or [event]:
+                walks.before_task_step()
+                effects += handle_all(core, [part], now_ns=now_ns)
         walks.before_task_step()
         return effects
 
@@ -57,7 +65,7 @@ def test_no_run_and_no_status_walks_all_clients(monkeypatch, has_failed_over):
     finally:
         walks.stop()
     assert sum(each.clients or 0 for each in status.addresses) == CLIENTS * (1 + has_failed_over)
-    assert known == []
+    assert not known, "\n".join(known)
     assert "site_connections" in found[0], "a real walk is found"
 
 

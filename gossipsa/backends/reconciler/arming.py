@@ -16,6 +16,7 @@ from gossipsa.backends.reconciler.entry import Entry, ImportProgress, KernelOnly
 from gossipsa.backends.reconciler.host import Host
 from gossipsa.backends.reconciler.numbers import KeyHistory
 from gossipsa.backends.reconciler.obstacles import Needs, needs_of, why_unfit
+from gossipsa.backends.reconciler.runtime import in_slices
 from gossipsa.core.model.effects import ArmClients, ArmedClient, DisarmClients, PatchWindows
 from gossipsa.core.model.inputs import ArmingPossible, ClientsArmed, Input
 from gossipsa.errors import KernelError
@@ -24,6 +25,7 @@ from gossipsa.ipsec.security_association import SaCounters
 
 ArmingEffect = ArmClients | PatchWindows | DisarmClients
 
+_REVIEWED_AT_ONCE = 256
 RETRY_S = 30.0
 """When to try again after an encoding has failed, for example because there was no route to the client."""
 
@@ -93,7 +95,7 @@ class Arming:
         while True:
             if self._review_s <= runtime.now_s() or self._reconfigurations != self._host.reconfigurations:
                 self._review_s, self._reconfigurations = math.inf, self._host.reconfigurations
-                await self._answer([ArmingPossible(lost=self._drop_outdated())])
+                await self._answer([ArmingPossible(lost=await self._drop_outdated())])
             elif self._waiting:
                 offers = self._waiting.pop(0).clients
                 await self._arm(offers)
@@ -103,15 +105,18 @@ class Arming:
                 with runtime.move_on_at(self._review_s):
                     await self._changed.wait()
 
-    def _drop_outdated(self) -> tuple[ClientId, ...]:
-        host = self._host
-        outdated = tuple(
-            client
-            for client, armed in self._armed.items()
-            if armed.policies != host.scopes.policies_of(armed.offer.state) or why_unfit(host, armed.needs)
-        )
-        self.submit(DisarmClients(clients=outdated))
-        return outdated
+    async def _drop_outdated(self) -> tuple[ClientId, ...]:
+        host, lost = self._host, list[ClientId]()
+        async for clients in in_slices(host.runtime, tuple(self._armed), _REVIEWED_AT_ONCE):
+            outdated = tuple(
+                armed.offer.client
+                for armed in filter(None, map(self._armed.get, clients))
+                if armed.policies != host.scopes.policies_of(armed.offer.state)
+                or why_unfit(host, armed.needs)
+            )
+            self.submit(DisarmClients(clients=outdated))
+            lost += outdated
+        return tuple(lost)
 
     async def _arm(self, offers: Sequence[ArmedClient]) -> None:
         host, drafts, blueprints = self._host, [], []

@@ -24,7 +24,7 @@ from gossipsa.backends.reconciler.loop import Loop
 from gossipsa.backends.reconciler.obstacles import Forecast
 from gossipsa.backends.reconciler.orders import Adopted, Changed, ClientEffect
 from gossipsa.backends.reconciler.requests import NOT_HELD, keep, keep_last
-from gossipsa.backends.reconciler.runtime import Signal
+from gossipsa.backends.reconciler.runtime import Signal, in_slices
 from gossipsa.backends.reconciler.sa_table import SaTable
 from gossipsa.backends.reconciler.sending import Sending
 from gossipsa.core.model import effects
@@ -209,16 +209,10 @@ class Reconciler:
         self.suspect(repair.misaddressed(host, sas.changed))
         if host.runtime.now_s() - self._swept_s >= max(SWEEP_S, len(sas) * _SWEEP_AN_SA_S):
             self._swept_s = host.runtime.now_s()
-            expected = tuple(host.table.by_sa)
-            for start in range(0, len(expected), SAS_AT_ONCE):
-                if start:
-                    await host.runtime.checkpoint()
-                self.suspect([sa_id for sa_id in expected[start : start + SAS_AT_ONCE] if sa_id not in sas])
-            entries = tuple(host.table.entries.values())
-            for start in range(0, len(entries), SAS_AT_ONCE):
-                if start:
-                    await host.runtime.checkpoint()
-                for entry in entries[start : start + SAS_AT_ONCE]:
+            async for expected in in_slices(host.runtime, tuple(host.table.by_sa), SAS_AT_ONCE):
+                self.suspect([sa_id for sa_id in expected if sa_id not in sas])
+            async for entries in in_slices(host.runtime, tuple(host.table.entries.values()), SAS_AT_ONCE):
+                for entry in entries:
                     if entry.lingering:
                         entry.lingering = still_lingering(entry, sas)
         return sas
@@ -335,10 +329,11 @@ class Reconciler:
 
     async def _keep_addresses(self, effect: KeepAddresses) -> None:
         # After a failback, the pools do not know the virtual IP of a client that is not imported yet.
-        addresses = list(effect.addresses)
-        for entry in self._host.table.entries.values():
-            if isinstance(entry.phase, KernelOnly | Suspended) and not entry.phase.importing.restores:
-                addresses += entry.state.ike_sa.virtual_addresses
+        host, addresses = self._host, list(effect.addresses)
+        async for entries in in_slices(host.runtime, tuple(host.table.entries.values()), SAS_AT_ONCE):
+            for entry in entries:
+                if isinstance(entry.phase, KernelOnly | Suspended) and not entry.phase.importing.restores:
+                    addresses += entry.state.ike_sa.virtual_addresses
         try:
             await self._host.ike.keep_addresses(tuple(dict.fromkeys(addresses)))
         except IkeDaemonError as error:

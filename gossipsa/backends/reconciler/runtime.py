@@ -3,7 +3,7 @@
 The steps await only the kernel, the IKE daemon and this interface, and never call trio directly.
 """
 
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from typing import Protocol
 
@@ -92,3 +92,11 @@ class Signal:
         if self._event is None:
             self._event = self._runtime.new_event()
         await self._event.wait()
+
+
+async def in_slices[T](runtime: Runtime, items: Sequence[T], at_once: int) -> AsyncIterator[Sequence[T]]:
+    """Yield slices of `at_once` items, letting other tasks run in between."""
+    for start in range(0, len(items), at_once):
+        if start:
+            await runtime.checkpoint()
+        yield items[start : start + at_once]

@@ -33,7 +33,6 @@ from gossipsa.backends.kernel.xfrm.codec.uapi import (
     UserTemplateField,
     XfrmAttribute,
     XfrmMessageType,
-    family_of,
     pack_prefix,
     unpack_address,
 )
@@ -484,7 +483,7 @@ def _decode_policy(buffer: bytes | bytearray | memoryview, start: int, end: int)
         raise NetlinkFormatError("policy in a netlink dump is truncated")
     info = UserPolicyInfo(*UserPolicyInfoField.layout.unpack_from(buffer, start))
     selector = Selector(*SELECTOR.unpack(info.selector))
-    width = 32 if selector.family == family_of(ipaddress.IPv4Address(0)) else 128
+    width = 32 if selector.family == AF_INET else 128
     if max(selector.destination_prefix_bits, selector.source_prefix_bits) > width:
         raise NetlinkFormatError("selector of a policy has an impossible prefix")
     mark, interface_id, is_trap, sa, reqid = None, 0, False, None, 0

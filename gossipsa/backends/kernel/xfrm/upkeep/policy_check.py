@@ -33,6 +33,8 @@ from gossipsa.errors import KernelError
 from gossipsa.ipsec.traffic_selector import Network
 
 _AT_ONCE = 256
+_ACTION_AT = 161
+"""In xfrm_userpolicy_info."""
 _ANY = 0
 """An inbound template with this reqid accepts every SA. Only other programs than charon write one."""
 _INTERVAL_S, _SHARE = 3.0, 0.02
@@ -84,6 +86,7 @@ async def _usable_reqids(policies: Mapping[PolicyKey, bytes], sas: Container[SaI
         passing.update((key, _if_passing(policies[key], sas)) for key in keys)
     inbound: set[int] = set()
     outbound: list[PolicyRecord] = []
+    sending: set[int] = set()
     open_to_any: dict[PolicyKey, PolicyRecord] = {}
     async for key, record in paced(passing.items()):
         if record is None:
@@ -93,12 +96,13 @@ async def _usable_reqids(policies: Mapping[PolicyKey, bytes], sas: Container[SaI
         forward = passing.get((selector, Direction.FORWARD, mark, interface_id, is_sub), record)
         if direction == Direction.OUT and record.reqid:
             outbound.append(record)
+            sending.add(record.reqid)
         elif direction == Direction.IN and forward is not None and forward.reqid in (record.reqid, _ANY):
             inbound.add(record.reqid)
             if record.reqid == _ANY:
                 open_to_any[key] = record
-    usable = {each.reqid for each in outbound} & inbound
-    if open_to_any and (others := [each for each in outbound if each.reqid not in usable]):
+    usable = sending & inbound
+    if open_to_any and (others := [each async for each in paced(outbound) if each.reqid not in usable]):
         usable |= await _passed_by_open(others, open_to_any, policies)
     return usable
 
@@ -151,7 +155,7 @@ def _info(policy: bytes) -> UserPolicyInfo:
 
 def _if_passing(policy: bytes, sas: Container[SaId]) -> PolicyRecord | None:
     record, layout = decode_policy_record(policy, 0, len(policy)), UserPolicyInfoField.layout
-    if record is None or _info(policy).action != Action.ALLOW:
+    if record is None or policy[_ACTION_AT] != Action.ALLOW:
         return None
     kinds = (kind for kind, *_ in split_attributes(policy, layout.size, len(policy)))
     is_bypass = record.reqid == _ANY and XfrmAttribute.TMPL not in kinds
