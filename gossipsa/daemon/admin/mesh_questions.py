@@ -40,7 +40,7 @@ _PATIENCE_S = 2.0
 _LOOKED_AT_AT_ONCE = 64
 """Items examined between two checkpoints; about 1 ms of work."""
 _REHEARSAL_INTERVAL_S = 5.0
-_REST = 50
+_REST = 90
 _FOUND_MAX = 16
 _EVENTS_MAX = 512
 _ASKED_MAX = 256
