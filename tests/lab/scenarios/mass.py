@@ -392,7 +392,13 @@ def _protect_again(
     # An idle client that ignores path tests is rekeyed only when it sends.
     heard = {*crowd.active, *(each for each in crowd.clients if each.is_strongswan)}
     awake = (heard - crowd.asleep) & keys.keys()
-    crowd.wait(lambda: pair.ask("a")["armed"].get("b", 0) >= clients, "the new copies", interval_s=2)
+
+    def is_protected() -> bool:
+        # A client with two CHILD_SAs, as during a rekey, fails over without being armed.
+        status = pair.ask("a")
+        return status["roles"].get("replica", 0) >= clients and status["armed"].get("b", 0) >= 0.99 * clients
+
+    crowd.wait(is_protected, "the new copies", interval_s=2)
     protected_s = time.time() - began_s
     crowd.wait(lambda: all(it.rekeys + it.own_rekeys > keys[it] for it in awake), "the rekeys", interval_s=2)
     return {"protected_s": protected_s, "rekeyed": sum(each.rekeys > 0 for each in crowd.clients)}
