@@ -18,6 +18,7 @@ from typing import NamedTuple
 
 import trio
 
+from gossipsa.backends.batches import in_turns
 from gossipsa.backends.strongswan.errors import CharonUnavailableError
 from gossipsa.backends.strongswan.exporting.follower import CharonFollower, CharonSession
 from gossipsa.backends.strongswan.files.charon_configuration import Source, read_charon_configuration
@@ -42,6 +43,7 @@ KEPT_S = 30.0
 HALF_OPEN_WAIT_S = POOL_FALLBACK_S / 2
 """How long after charon's start an unfinished IKE_SA may keep its segment closed."""
 _MARK_AGAIN_S = 50.0
+_AT_ONCE = 1_024
 _RETRY_S = 0.25
 _BUSY_SHARE = 0.1
 """The share of time that retries may take: they list all IKE_SAs, and imports wait meanwhile."""
@@ -99,9 +101,12 @@ class AddressPools:
         """
         if not self._networks:
             return
+        wanted: list[IpAddress] = []
+        async for some in in_turns(addresses, _AT_ONCE):
+            wanted += filter(self._has, some)
         # The grace period of an address starts when it is no longer wanted.
         self._kept_s.update(dict.fromkeys(self._wanted, trio.current_time()))
-        self._wanted = [address for address in addresses if self._has(address)]
+        self._wanted = wanted
         session = self._follower.session
         marks = self._charon
         if marks is None or marks.session is not session:
@@ -174,9 +179,10 @@ class AddressPools:
         self, session: CharonSession, connections: Iterable[str], addresses: list[IpAddress]
     ) -> None:
         for connection in connections:
-            await self._follower.sender.send_until_read(
-                encode_in_each(marking_messages(connection, addresses), session.wire_formats)
-            )
+            async for some in in_turns(addresses, _AT_ONCE):
+                await self._follower.sender.send_until_read(
+                    encode_in_each(marking_messages(connection, some), session.wire_formats)
+                )
 
     def _no_longer_wanted(self, now_s: float) -> list[IpAddress]:
         """The addresses to release. The mark of a client that charon serves is left to charon."""

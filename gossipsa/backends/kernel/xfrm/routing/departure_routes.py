@@ -12,6 +12,7 @@ from ipaddress import IPv4Network
 
 import trio
 
+from gossipsa.backends.batches import in_turns
 from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination
 from gossipsa.backends.kernel.covering_network import network_of
 from gossipsa.backends.kernel.xfrm.routing.guard_tables import (
@@ -32,7 +33,7 @@ from gossipsa.ipsec.traffic_selector import Network
 _LASTING_METRIC, _EXPIRING_METRIC = 1, 2
 _UNBOUND = IPv4Network("0.0.0.0/32")
 """The source of a route lookup for a socket that has no address yet."""
-_LOOK_S = 10.0
+_LOOK_S, _LOOKED_AT_AT_ONCE = 10.0, 512
 
 
 async def guard_former_clients(
@@ -145,14 +146,15 @@ class DepartureRoutes:
 
     async def end_expired(self, *, now_s: float) -> None:
         """Delete the expired guards. Raises KernelError."""
-        await self._delete(
-            [
-                route
-                for routes in self._routes.values()
-                for route, since_s in routes.items()
-                if route.metric == _EXPIRING_METRIC and now_s - since_s >= GUARDED_S
-            ]
-        )
+        async for destinations in in_turns(tuple(self._routes), _LOOKED_AT_AT_ONCE):
+            await self._delete(
+                [
+                    route
+                    for each in destinations
+                    for route, since_s in self._routes.get(each, {}).items()
+                    if route.metric == _EXPIRING_METRIC and now_s - since_s >= GUARDED_S
+                ]
+            )
 
     async def run(self) -> None:
         """Delete expired guards until cancelled."""
