@@ -206,6 +206,18 @@ class ClientState(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc
         return any(part.what.startswith("unknown-keys:") for part in self.uncarried)
 
     @property
+    def awaiting_delete(self) -> set[int]:
+        """The outbound SPIs of the CHILD_SAs that a gateway has rekeyed, and has yet to delete."""
+        traffic = [(each.name, each.local_selectors, each.remote_selectors) for each in self.children]
+        return {
+            self.children[before].outbound_spi
+            for after, later in enumerate(self.children)
+            if later.we_initiated
+            for before in range(after)
+            if traffic[before] == traffic[after]
+        }
+
+    @property
     def discrepancy(self) -> str:
         """How the state differs from the owner's real SAs, as `REASON: details`; empty if it agrees."""
         for part in self.uncarried:

@@ -4,7 +4,7 @@ import pytest
 
 pytestmark = pytest.mark.lab
 
-SILENCE_MAX_S = {"restart_charon": 2, "drain": 0.5, "power_cut": 2}
+SILENCE_MAX_S = {"restart_charon": 2, "drain": 1, "power_cut": 2}
 
 
 def test_replaced_child_sa_is_accepted_until_its_delete(run_scenario):

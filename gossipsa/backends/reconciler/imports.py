@@ -27,7 +27,7 @@ from gossipsa.backends.reconciler.entry import (
 )
 from gossipsa.backends.reconciler.host import Host, as_import
 from gossipsa.backends.reconciler.numbers import remaining_numbers
-from gossipsa.backends.reconciler.repair import is_replaced
+from gossipsa.backends.reconciler.repair import is_replaced, note_rekeys
 from gossipsa.backends.reconciler.traffic import why_unblockable
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import ClientLost, ClientNotImported, NumbersSpent
@@ -100,6 +100,8 @@ async def _replace_sas(host: Host, group: Batch) -> None:
         if entry.goal == Serving(stays_blocked=True):
             # The core is already replacing these keys.
             entry.unusable = ()
+        # A replaced CHILD_SA only receives, and needs no numbers.
+        note_rekeys(host, entry)
         for outbound, inbound in sa_pairs(entry.state):
             # Without the replay window, only a rekey helps.
             if outbound.spi in entry.unusable and inbound in _suspended(entry).final:
@@ -124,7 +126,10 @@ async def _suspend(host: Host, group: Batch) -> None:
     sas = await host.calls.read(group.where(lambda e: _progress(e).restores or len(e.state.children) > 1))
     for entry in group:
         state, progress = entry.state, _progress(entry)
-        children = [child for child in state.children if not is_replaced(state, child, sas)]
+        in_use = state.awaiting_delete
+        children = [
+            it for it in state.children if it.outbound_spi in in_use or not is_replaced(state, it, sas)
+        ]
         if progress.restores:
             # The IKE daemon may have deleted a CHILD_SA, or the whole session, before it ended.
             children = [child for child in children if inbound_id(state, child) in sas]

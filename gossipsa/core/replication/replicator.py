@@ -597,12 +597,14 @@ class Replicator:
         """Return the outbound SPIs of the keys that need a rekey (rule R8).
 
         These are keys that another gateway or an earlier instance negotiated, that another gateway has used
-        since, or for which we have no lanes left to grant.
+        since, or for which we have no lanes left to grant. An interrupted rekey counts too.
         """
+        awaiting_delete = record.state.awaiting_delete
         return tuple(
             key.outbound_spi
             for key in record.keys
             if key.creator != self._me
+            or key.outbound_spi in awaiting_delete
             or key.ceiling > CREATOR_CEILING
             or not self._ledger.book((record.client, key.outbound_spi, key.creator)).give()[1]
         )

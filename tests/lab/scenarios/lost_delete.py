@@ -64,4 +64,4 @@ def _restart_charon(lab: Laboratory, name: str) -> None:
 
 
 def _drain(lab: Laboratory, name: str) -> None:
-    lab.nodes[name].command("drain", timeout_s=60).check_returncode()
+    lab.nodes[name].command("drain", "--wait", timeout_s=60).check_returncode()

@@ -12,7 +12,6 @@ from gossipsa.core.failover.state.states import State
 from gossipsa.core.model.dates import MS
 from gossipsa.core.model.effects import RekeyChild, RekeyIkeSa, RekeyUnknownChildren
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
-from gossipsa.ipsec.security_association import ClientState
 
 _POSTPONED_NS = 8_000_000_000
 """Longer than Android repeats one request. Some clients never pause for `WAKING_NS`."""
@@ -155,7 +154,8 @@ class Rekeying(FailoverComponent):
         state, refuses = context.record.state, refuses_child_rekeys(context.ike_sa)
         if by_deletion or not refuses or need in (Need.LIMIT, Need.BLOCKED):
             for spi in outbound_spis:
-                deletes = by_deletion or refuses or _is_replaced(state, spi)
+                # Android awaits a missing DELETE, and gives up its IKE_SA if it gets another rekey instead.
+                deletes = by_deletion or refuses or spi in state.awaiting_delete
                 self._outbox.do(RekeyChild(context.client, state, spi, by_deletion=deletes))
         return None
 
@@ -194,17 +194,3 @@ def _pause_ns(context: ClientContext, wanted_ns: int) -> int:
     if asked_ns is None or context.installed.unusable or state.is_bare or state.lacks_keys:
         return wanted_ns
     return min(asked_ns + WAKING_NS, wanted_ns + _POSTPONED_NS)
-
-
-def _is_replaced(state: ClientState, outbound_spi: int) -> bool:
-    """True if a gateway has rekeyed this CHILD_SA, and only its DELETE is missing.
-
-    Android awaits that DELETE, and gives up its IKE_SA if it gets another rekey instead.
-    """
-    traffic = [(each.name, each.local_selectors, each.remote_selectors) for each in state.children]
-    return any(
-        later.we_initiated and traffic[at] == traffic[after]
-        for at, child in enumerate(state.children)
-        if child.outbound_spi == outbound_spi
-        for after, later in enumerate(state.children[at + 1 :], at + 1)
-    )

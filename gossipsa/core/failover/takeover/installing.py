@@ -398,6 +398,9 @@ def message_ids_for(record: ClientRecord, *, is_living: bool) -> tuple[int, ...]
     known = record.state.ike_sa.message_id_initiator
     first = record.first_untaken
     if first is None or first.spis != record.state.ike_sa.spis or first.message_id >= known:
+        if known and not is_living and record.state.awaiting_delete:
+            # The owner's last request was that DELETE, and it was not answered.
+            return (known - 1, known, known + 1)
         # In a switchover: the next ID, or the one after it if the owner has sent a request meanwhile.
         return (known, known + 1) if is_living else None
     # The owner has reserved these IDs for a switchover, or the client has missed the owner's redirect.
