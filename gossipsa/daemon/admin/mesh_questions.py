@@ -33,8 +33,10 @@ from gossipsa.findings import Examination
 from gossipsa.identifiers import ClientId, GatewayName
 from gossipsa.status import GatewayStatus, Rehearsal, StopCost
 
-_FRESH, _FRESH_PATIENCE_S = "fresh", 20.0
-"""The subject of a `doctor` query that needs a new examination, and how long that may take."""
+_FRESH = "fresh"
+"""The subject of a `doctor` query that needs a new examination."""
+_LONG_PATIENCE_S = 20.0
+"""The timeout for that, and for a rehearsal, which examines every client."""
 _PATIENCE_S = 2.0
 """The timeout for answers, many times what a live gateway needs."""
 _LOOKED_AT_AT_ONCE = 64
@@ -318,8 +320,11 @@ class MeshQuestions:
             finally:
                 self._waiting.pop(key, None)
 
-        is_fresh = any((each.topic, each.subject) == ("doctor", _FRESH) for each in questions.values())
-        with trio.move_on_after(_FRESH_PATIENCE_S if is_fresh else _PATIENCE_S):
+        is_long = any(
+            each.topic == "rehearse" or (each.topic, each.subject) == ("doctor", _FRESH)
+            for each in questions.values()
+        )
+        with trio.move_on_after(_LONG_PATIENCE_S if is_long else _PATIENCE_S):
             async with trio.open_nursery() as nursery:
                 for name, question in questions.items():
                     nursery.start_soon(ask, name, question)

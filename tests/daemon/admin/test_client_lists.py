@@ -11,7 +11,9 @@ import trio
 from gossipsa.cli.commands import main
 from gossipsa.core.inspection.client_choice import ClientChoice
 from gossipsa.core.inspection.inspection import Inspection
+from gossipsa.daemon.admin import mesh_questions
 from gossipsa.daemon.admin.admin import AdminRequests
+from gossipsa.daemon.admin.mesh_questions import MeshQuestions
 from gossipsa.daemon.metrics.counts import Counts
 from gossipsa.status import GatewayStatus
 from tests.cli.small_gateway import STATUS
@@ -141,3 +143,17 @@ async def test_age_traffic_and_the_sessions_of_a_connection_follow_a_failover(tm
         await mesh.cut_power(0)
         await until(lambda: all_are_served(mesh.hosts[1:]))
         assert await starts_with_traffic(mesh.hosts[1:]) == before
+
+
+async def test_a_slow_rehearsal_of_another_gateway_is_awaited(tmp_path, monkeypatch):
+    rehearse = MeshQuestions.rehearse
+
+    async def slowly(questions, gateway):
+        await trio.sleep(0.2)
+        return await rehearse(questions, gateway)
+
+    async with running_mesh(tmp_path) as mesh:
+        monkeypatch.setattr(MeshQuestions, "rehearse", slowly)
+        monkeypatch.setattr(mesh_questions, "_PATIENCE_S", 0.05)
+        owner = mesh.hosts[0].files.name
+        assert (await mesh.hosts[1].ask({"op": "rehearse", "about": owner}))["by"] == owner
