@@ -31,6 +31,7 @@ _LOOK_S = 0.05
 _LOGIN_S = 2.0
 """A login that has replaced an IKE_SA is complete within this time."""
 _INTENTS_MAX = 16_384
+_WITHOUT_DELETE = (Deletion.TIMEOUT, Deletion.DROPPED)
 
 
 @dataclass(slots=True)
@@ -143,7 +144,7 @@ class Deletions:
         """charon drops a peer's other IKE_SAs for its INITIAL_CONTACT, just before it completes the login."""
         peer = _peer(section)
         for spis, held in tuple(self._held.items()):
-            if held.peer == peer and held.how in (Deletion.TIMEOUT, Deletion.DROPPED):
+            if held.peer == peer and held.how in _WITHOUT_DELETE:
                 held.how, held.reason = Deletion.DROPPED, EndReason.REPLACED
                 self._report(spis)
 
@@ -161,10 +162,11 @@ class Deletions:
                 self._report(spis)
 
     def hurry(self, clients: Iterable[ClientId]) -> None:
-        """Report these clients' deletions now, because the clients may be imported again."""
+        """Wait for no login that may explain these clients' deletions. They may be imported again."""
         wanted = set(clients) if self._held else ()
-        for spis in [spis for spis, held in self._held.items() if held.client in wanted]:
-            self._report(spis)
+        for spis, held in tuple(self._held.items()):
+            if held.client in wanted and held.how in _WITHOUT_DELETE:
+                self._report(spis)
 
     async def run(self) -> None:
         while True:
