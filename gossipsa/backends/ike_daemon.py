@@ -47,6 +47,8 @@ class ImportClient(msgspec.Struct, frozen=True, kw_only=True):
     state: ClientState
     carries_traffic: bool = False
     """For adoption only: an earlier instance set the client's sequence numbers and unblocked its traffic."""
+    has_daemons_sas: bool = False
+    """For adoption only: the kernel has SAs of the client that an IKE daemon has installed."""
     with_decoy_keys: bool = False
     """Install the SAs with random keys, for `Kernel.replace_sas`. The adapter still reports the real state.
 

@@ -37,7 +37,9 @@ def test_events_name_who_acted(found):
     assert found["reasons"] == [["terminated"], ["disconnect"], ["client"]]
 
 
-@pytest.mark.parametrize("step", ["termination and crash", "termination and stop"])
+@pytest.mark.parametrize(
+    "step", ["termination and crash", "termination and crash without a marker", "termination and stop"]
+)
 def test_session_that_a_standby_has_revived_ends_when_gossipsa_is_back(found, step):
     assert found[step]["taken over"] == 3
     assert found[step]["served"] == [False, True, True]

@@ -72,7 +72,12 @@ async def adopt(
         blocked = {client for client, state in states.items() if host.blocks.inherited_by(state)}
         sas = await host.calls.sas()
         asked = [
-            ImportClient(client=c, state=state, carries_traffic=c not in blocked and _has_limits(state, sas))
+            ImportClient(
+                client=c,
+                state=state,
+                carries_traffic=c not in blocked and _has_limits(state, sas),
+                has_daemons_sas=bool(children_in(sas, state)) and not _has_limits(state, sas),
+            )
             for c, state in states.items()
         ]
         with host.runtime.fail_after(TIMEOUT_S + len(states) * _LISTED_WITHIN_S):

@@ -501,7 +501,7 @@ class Charon:
             async for some in in_turns(clients, CLIENTS_A_TURN):
                 for each in some:
                     _follow(each, self._table.take_up)
-            self._follower.deletions.adopting(has_survivors=any(each.carries_traffic for each in clients))
+            self._follower.deletions.adopting(has_survivors=any(each.has_daemons_sas for each in clients))
             self._follower.start_reading()
             try:
                 session = self._follower.session

@@ -60,10 +60,16 @@ class Deletions(Stops):
 
     def _while_down(self) -> None:
         first = next(iter(self._connected.values()))
-        with self._down("termination and crash") as owner, self._deaf():
-            self._terminate(owner, first)
-            self._type(owner, "systemctl mask --runtime strongswan")
-            owner.signal("strongswan", signal.SIGKILL)
+        for gateway in self._gateways:
+            gateway.write("/etc/systemd/system/strongswan.service.d/once.conf", "[Service]\nRestart=no\n")
+            self._type(gateway, "systemctl daemon-reload")
+        for step in ("termination and crash", "termination and crash without a marker"):
+            with self._down(step) as owner, self._deaf():
+                self._terminate(owner, first)
+                owner.signal("strongswan", signal.SIGKILL)
+                if "marker" in step:
+                    time.sleep(1)
+                    self._type(owner, "rm /run/gossipsa/charon-stopped")
         with self._down("termination and stop") as owner, self._deaf():
             self._terminate(owner, first)
             self._type(owner, "systemctl stop strongswan")
@@ -91,7 +97,7 @@ class Deletions(Stops):
         time.sleep(_SETTLE_S)
         found = self._findings[name] = {"taken over": len(_status(standby)["clients"])}
         found["marker"] = owner.run("cat /run/gossipsa/charon-stopped").stdout
-        self._type(owner, "systemctl unmask --runtime strongswan && systemctl start strongswan gossipsa")
+        self._type(owner, "systemctl start strongswan gossipsa")
         time.sleep(2 * _SETTLE_S)
         listed = "".join(self._type(each, "swanctl --list-sas") for each in self._gateways)
         found["served"] = [

@@ -171,7 +171,7 @@ async def test_deletion_in_the_backlog_counts_unless_it_may_be_a_shutdown(
     async with following(charon) as follower:
         await follower.until(lambda: bool(follower.daemon_events))
         await charon.adopt_clients(
-            [ImportClient(client=name, state=state, carries_traffic="survivor" in steps)]
+            [ImportClient(client=name, state=state, has_daemons_sas="survivor" in steps)]
         )
         found = await deletion(follower)
     assert (found.client, found.how) == (name, how)
