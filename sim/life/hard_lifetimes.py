@@ -29,7 +29,7 @@ class KeysExpire(Checker):
         super().__init__(cluster, Patience())
         self._ages = ages
         self._active_ns: dict[tuple[str, str], int] = {}
-        """By gateway and client: since when its IKE daemon has served the client without a move."""
+        """By gateway and client: since when its IKE daemon has served the client, and could end it."""
 
     def observe(self, observation: Observation) -> None:
         if isinstance(observation, EventReported):
@@ -56,6 +56,7 @@ class KeysExpire(Checker):
                     continue
                 self._active_ns[key] = before.get(key, self.now_ns)
                 if session.is_asking and session.awaits_ike_rekey and not session.has_negotiated(spis):
+                    self._active_ns[key] = self.now_ns
                     continue
                 hard_s = settings.rekey_time + settings.over_time
                 over_ns = self._ages.age_ns(spis) - hard_s * SECOND_NS
