@@ -139,6 +139,15 @@ async def test_restart_and_drain_leave_each_session_one_row(tmp_path):
     assert all(len(each["legs"]) == 2 for each in after["sessions"])
 
 
+async def test_session_of_a_client_that_logs_in_again_after_a_failure_was_lost(tmp_path, monkeypatch):
+    async with running_mesh(tmp_path) as mesh:
+        monkeypatch.setattr(mesh.clients[0], "_receive_ike", lambda *_: None)
+        await mesh.cut_power(0)
+        await until(lambda: _true(mesh.moved_clients() == CLIENTS - 1))
+        await log_in(mesh.hosts[1], 0)
+        await await_states(mesh.hosts[2], ("ended", "not-taken-over"), ("current", ""), user=USER)
+
+
 async def test_roaming_client_is_one_row_that_each_address_finds_in_its_own_time(tmp_path, run):
     async with running_mesh(tmp_path) as mesh:
         for remote in ("127.0.0.7", "127.0.0.8", "127.0.0.9"):
