@@ -36,7 +36,9 @@ class Mesh:
     def __init__(self, directory, *answers):
         self.answers, self.told, self.inspection = list(answers), [], self
         self.members = [SimpleNamespace(name=name, boot="1", state="failed") for name in ("b", "observer")]
-        self.configuration = lambda: SimpleNamespace(state_directory=directory)
+        self.configuration = lambda: SimpleNamespace(
+            state_directory=directory, admin_socket=directory / "admin.sock"
+        )
         self.task = EndsTask(self)
 
     async def ask_mesh(self, topic, subject):
@@ -157,7 +159,7 @@ async def test_charon_is_asked_for_each_termination_although_one_fails(tmp_path,
 
     class Refusing(Charon):
         def __init__(self):
-            self._follower = SimpleNamespace(requests=SimpleNamespace())
+            self._follower = SimpleNamespace(requests=SimpleNamespace(), deletions=SimpleNamespace())
 
         async def terminate(self, client):
             asked.append(client)
