@@ -182,6 +182,21 @@ async def test_only_a_numbered_and_unblocked_client_may_be_activated_by_adoption
     assert await _adopted(bench, unblocked, blocked, unnumbered) == (unblocked[0],)
 
 
+async def test_only_sas_that_the_ike_daemon_installed_show_that_it_crashed(bench, autojump_clock) -> None:
+    taken, own, gone = map(make_client, (1, 2, 3))
+    await bench.do(install_of(*taken), activate_of(*taken))
+    await bench.ike.import_clients([ImportClient(client=own[0], state=own[1])])
+    asked = []
+
+    async def note(clients):
+        asked.extend(clients)
+        return ()
+
+    bench.ike.adopt_clients = note
+    await _adopted(bench, taken, own, gone)
+    assert [each.client for each in asked if each.has_daemons_sas] == [own[0]]
+
+
 async def test_late_adoption_leaves_a_takeover_in_progress_alone(bench: Bench, autojump_clock) -> None:
     client, state = bench.client(1)
     adopt = AdoptClients(clients=((client, state),))
