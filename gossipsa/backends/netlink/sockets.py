@@ -30,6 +30,7 @@ from gossipsa.backends.netlink.framing import (
     read_answer,
     split_messages,
 )
+from gossipsa.backends.netlink.slots import Slots
 from gossipsa.backends.packets import bpf
 from gossipsa.errors import KernelError
 
@@ -45,6 +46,7 @@ _NETLINK_EXT_ACK = 11
 _NETLINK_GET_STRICT_CHK = 12
 _SO_RCVBUFFORCE = 33
 
+_TRUNCATED = int(socket.MSG_TRUNC)
 _FLAGS_OFFSET = 6
 _SEQUENCE_OFFSET = 8
 _pack_numbers = struct.Struct("=II").pack_into
@@ -74,6 +76,7 @@ class NetlinkSocket:
     ) -> None:
         self.protocol = protocol
         self._buffer = bytearray(_RECEIVE_BYTES)
+        self._slots: Slots | None = None
         self._plain = _open(protocol, receive_buffer_bytes, groups, only)
         self._socket = trio.socket.from_stdlib_socket(self._plain)
 
@@ -106,14 +109,21 @@ class NetlinkSocket:
                 size, _, flags, address = self._plain.recvmsg_into([self._buffer])
             except BlockingIOError:
                 return None
-            if flags & socket.MSG_TRUNC:
+            if flags & _TRUNCATED:
                 raise NetlinkFormatError("netlink datagram is larger than the receive buffer")
             if address[0] == 0:  # Port 0 is the kernel. Other processes can send here too.
                 return memoryview(self._buffer)[:size]
 
+    def receive_short(self) -> Iterator[memoryview]:
+        """Yield all waiting datagrams, with far fewer system calls. See `Slots.receive`."""
+        self._slots = self._slots or Slots()
+        return self._slots.receive(self._plain.fileno())
+
     def wipe(self) -> None:
         """Zero the receive buffer, because SA dumps contain keys."""
         self._buffer[:] = _NOTHING
+        if self._slots is not None:
+            self._slots.wipe()
 
     def close(self) -> None:
         self._socket.close()
@@ -225,12 +235,17 @@ class RequestSocket(NetlinkSocket):
                 answers[index] = failure
 
     async def ask[T](
-        self, requests: Sequence[bytearray], decode: Callable[[memoryview, int, int], T]
+        self,
+        requests: Sequence[bytearray],
+        decode: Callable[[memoryview, int, int], T],
+        *,
+        are_short: bool = False,
     ) -> list[T | NetlinkRefusal]:
         """Send requests for one object each. Returns each decoded object, or its `NetlinkRefusal`.
 
         Args:
             decode: gets a buffer and the offsets of a message's payload.
+            are_short: the answers fit `receive_short`.
 
         Raises:
             NetlinkFormatError: by `decode`, or an answer is malformed.
@@ -240,7 +255,9 @@ class RequestSocket(NetlinkSocket):
             # Changes for which clients are waiting may come between the batches.
             await self._begin()
             try:
-                await self._ask_batch(requests[first : first + count], first, answers, decode)
+                await self._ask_batch(
+                    requests[first : first + count], first, answers, decode, are_short=are_short
+                )
             finally:
                 self._lock.release()
         return answers
@@ -258,6 +275,8 @@ class RequestSocket(NetlinkSocket):
         first: int,
         answers: list[T | NetlinkRefusal],
         decode: Callable[[memoryview, int, int], T],
+        *,
+        are_short: bool,
     ) -> None:
         base = self._number(requests)
         unanswered = set(range(first, first + len(requests)))
@@ -275,7 +294,7 @@ class RequestSocket(NetlinkSocket):
             unanswered.discard(index)
             return not unanswered
 
-        failure = await self._converse(b"".join(requests), take)
+        failure = await self._converse(b"".join(requests), take, are_short=are_short and len(requests) > 2)
         self.wipe()
         if failure is not None:
             for index in unanswered:
@@ -352,6 +371,8 @@ class RequestSocket(NetlinkSocket):
         data: bytes | bytearray,
         take: Callable[[memoryview, NetlinkMessage], bool],
         skim: Skim | None = None,
+        *,
+        are_short: bool = False,
     ) -> NetlinkRefusal | None:
         """Send, then pass responses to `take` until it returns True. Returns a `NetlinkRefusal` on
         failure."""
@@ -363,6 +384,11 @@ class RequestSocket(NetlinkSocket):
                 self._sending_s = time.monotonic() - began_s
             except BlockingIOError:
                 await self.send(data)
+            for short in self.receive_short() if are_short else ():
+                self._taken += 1
+                for message in split_messages(short):
+                    if take(short, message):
+                        return None
             while True:
                 # The kernel responds during send(), so there is normally no need to wait.
                 buffer = self.receive_nowait()

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from contextlib import suppress
 
 import trio
 
@@ -43,7 +44,7 @@ class CounterReader:
 
     Args:
         interval_s: the time between readings, and so how far a new owner's replay windows may lag.
-        compare: is given all SAs after each reading, to compare them with the records.
+        compare: is given all SAs after a reading, to compare them with the records. No reading waits for it.
         observe: is given the traffic of each reading.
         has_other_tunnels: true if there are IKEv1 peers, whose packets also show that an address works.
     """
@@ -122,6 +123,16 @@ class CounterReader:
 
     async def run(self, inputs: trio.MemorySendChannel[Input]) -> None:
         """Poll until cancelled, pausing while there are no clients."""
+        offer, offered = trio.open_memory_channel[Mapping[SaId, KernelSa]](0)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._poll, inputs, offer)
+            async for sas in offered:
+                if self._compare is not None:
+                    await self._compare(sas)
+
+    async def _poll(
+        self, inputs: trio.MemorySendChannel[Input], offer: trio.MemorySendChannel[Mapping[SaId, KernelSa]]
+    ) -> None:
         took_s = 0.0
         while True:
             while not self._clients and not self._has_other_tunnels():
@@ -137,8 +148,9 @@ class CounterReader:
             began_s = trio.current_time()
             for reading in (*await self.read(), *self._observed):
                 await inputs.send(reading)
-            if self._compare is not None and not self._is_failing:
-                await self._compare(self._sas)
+            if not self._is_failing:
+                with suppress(trio.WouldBlock):
+                    offer.send_nowait(self._sas)
             took_s = trio.current_time() - began_s
 
     async def read(self) -> list[CountersRead]:

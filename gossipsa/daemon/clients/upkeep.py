@@ -108,7 +108,7 @@ class Upkeep:
             return
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._policies.run)
-            nursery.start_soon(self._kept.follower.subscribe)
+            nursery.start_soon(self._kept.follower.run)
             nursery.start_soon(watch_blocks, self._lift_surplus_blocks)
             nursery.start_soon(self.audit_clients)
             nursery.start_soon(self._keep_policies, self._kept)

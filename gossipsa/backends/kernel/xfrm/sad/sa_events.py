@@ -37,7 +37,7 @@ _SYSCTLS = {
 _CLOCK_MONOTONIC_COARSE = 6
 _WITH_ID = frozenset(map(int, (XfrmMessageType.NEWAE, XfrmMessageType.DELSA)))
 _WITH_SA = frozenset(map(int, (XfrmMessageType.NEWSA, XfrmMessageType.UPDSA, XfrmMessageType.EXPIRE)))
-_AT_ONCE = 256
+_AT_ONCE = 1_024
 
 
 def has_default_thresholds() -> bool:
@@ -77,12 +77,13 @@ class SaEvents(NetlinkSocket):
         is_complete = True
         while True:
             try:
-                for _ in range(_AT_ONCE):
-                    if (message := self.receive_nowait()) is None:
-                        return named if is_complete else None
+                for count, message in enumerate(self.receive_short(), 1):
                     ids = decode_named_sas(message)
                     is_complete &= ids is not None
                     named.update(ids or ())
+                    if count % _AT_ONCE == 0:
+                        await trio.lowlevel.checkpoint()
+                return named if is_complete else None
             except NetlinkFormatError:
                 is_complete = False
             except OSError as error:

@@ -1,12 +1,13 @@
 """Reads only the SAs that have changed, so that an idle client costs nothing.
 
 Events are only hints. The SAs that they name are fetched at the reading, and so are as new as those of a
-dump. All SAs are dumped whenever the hints are incomplete, and once a minute.
+dump. All SAs are dumped whenever the hints are incomplete. Another dump once a minute only adds hints, so no
+reading waits for it.
 """
 
 import logging
-import math
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 
 import trio
 
@@ -18,7 +19,7 @@ from gossipsa.errors import KernelError
 
 logger = logging.getLogger(__name__)
 
-DUMP_S = 60.0
+AUDIT_S = 60.0
 _DUMPED_A_LOOKUP, _FEW = 3, 16
 """A lookup costs as much as dumping so many SAs. That does not matter for a few lookups."""
 _AT_ONCE = 1_024
@@ -37,7 +38,33 @@ class SaFollower:
         """The SAs whose traffic causes no event. They are fetched at every reading."""
         self._with_window: set[int] = set()
         """The reqids that have an SA with a replay window."""
-        self._dump_due_s = -math.inf
+        self._must_dump = True
+        self._known: Mapping[SaId, KernelSa] | None = None
+        """The caller's SAs, if it has updated them from events since the last audit."""
+
+    async def run(self) -> None:
+        """Subscribe, and audit until cancelled."""
+        await self.subscribe()
+        while True:
+            await trio.sleep(AUDIT_S)
+            with suppress(KernelError):
+                await self.audit()
+
+    async def audit(self) -> None:
+        """Find the SAs that have changed without an event. Raises KernelError."""
+        known, self._known = self._known, None
+        if known is None:
+            return
+        missing, unused = set(known), set(self._with_window)
+        async for sas in in_turns(await self._associations.dump(), _AT_ONCE):
+            for sa in sas:
+                missing.discard(sa.id)
+                unused.discard(sa.reqid if sa.has_window else None)
+                # A reading may be newer than the dump. An event that is merely on its way undoes this.
+                if (old := known.get(sa.id)) is None or (old != sa and old.packets <= sa.packets):
+                    self._silent.add(sa.id)
+        self._silent |= missing
+        self._with_window -= unused
 
     async def subscribe(self) -> None:
         """Set the thresholds of future SAs, then those of existing SAs, and only then ask for events."""
@@ -49,7 +76,7 @@ class SaFollower:
         except (OSError, KernelError) as error:
             logger.warning("cannot follow the kernel's SA events, so each reading lists all SAs: %s", error)
         self._recent = [(trio.current_time() + sa_events.DELAY_MAX_S, None)]
-        self._dump_due_s = -math.inf
+        self._must_dump = True
 
     def close(self) -> None:
         if self._events is not None:
@@ -63,21 +90,16 @@ class SaFollower:
         if self._events is None:
             return SaChanges(await self._associations.dump())
         # After a failure or a cancellation, the events are spent and the next reading is a dump.
-        due_s, self._dump_due_s = self._dump_due_s, -math.inf
+        must_dump, self._must_dump = self._must_dump, True
         named = await self._named(self._events)
-        if named is None or due_s == -math.inf or len(named) > _FEW + len(known) / _DUMPED_A_LOOKUP:
-            changes, due_s = SaChanges(await self._associations.dump()), trio.current_time() + DUMP_S
-        elif trio.current_time() >= due_s:
-            changes, due_s = SaChanges(await self._associations.dump()), trio.current_time() + DUMP_S
-            async for sas in in_turns(changes.sas, _AT_ONCE):
-                # If its event is merely on the way, the SA leaves the set at the next reading.
-                self._silent.update(sa.id for sa in sas if known.get(sa.id, sa) != sa and sa.id not in named)
+        if must_dump or named is None or len(named) > _FEW + len(known) / _DUMPED_A_LOOKUP:
+            changes, self._known = SaChanges(await self._associations.dump()), None
         else:
             sas = await self._associations.find(tuple(named), marks_age_s=0)
-            changes = SaChanges(sas, gone=named.difference(sa.id for sa in sas))
+            changes, self._known = SaChanges(sas, gone=named.difference(sa.id for sa in sas)), known
             self._silent.difference_update(changes.gone or ())
         await self._find_silent(changes.sas, are_all=changes.gone is None)
-        self._dump_due_s = due_s
+        self._must_dump = False
         return changes
 
     async def _named(self, events: sa_events.SaEvents) -> set[SaId] | None:

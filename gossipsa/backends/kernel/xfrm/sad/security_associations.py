@@ -44,6 +44,7 @@ _MARKS_LAST_S = 0.25
 _USUAL_MARKS_MAX = 4
 _REPLACED_AT_ONCE = 32
 """These fit into one datagram, so that no other program's request comes between a DELSA and its NEWSA."""
+_REFUSALS = (KernelError, NetlinkRefusal)
 _RENEWAL_SHARE = 0.2
 """The share of its allowance after which an SA's limits are renewed."""
 
@@ -335,7 +336,8 @@ class SecurityAssociations:
             requests = [
                 self._request(XfrmMessageType.GETSA, ids[index], mark) async for index in paced(indexes)
             ]
-            found.update(zip(indexes, await self._requests.ask(requests, decode_one), strict=True))
+            answers = await self._requests.ask(requests, decode_one, are_short=True)
+            found.update(zip(indexes, answers, strict=True))
             return [index for index in indexes if _is(found[index], errno.ESRCH)]
 
         missing = await ask(range(len(ids)))
@@ -376,7 +378,7 @@ class SecurityAssociations:
 
 
 def _is(answer: object, code: int) -> bool:
-    return isinstance(answer, KernelError | NetlinkRefusal) and answer.errno == code
+    return isinstance(answer, _REFUSALS) and answer.errno == code
 
 
 def _present[T: (KernelSa, SaRecord, SaCopy, Carrier)](found: Sequence[T | NetlinkRefusal]) -> list[T]:

@@ -9,7 +9,7 @@ import pytest
 import trio
 
 from gossipsa.backends.kernel.backend import SaId, SetNumbers, SetPacketLimit
-from gossipsa.backends.kernel.xfrm.sad import sa_events, sa_follower
+from gossipsa.backends.kernel.xfrm.sad import sa_events
 from gossipsa.backends.netlink.framing import NETLINK_XFRM
 from gossipsa.backends.netlink.sockets import NetlinkSocket
 from gossipsa.backends.reconciler.runtime import TrioRuntime
@@ -68,20 +68,12 @@ def sealed(spi, number, *, esn):
     return seal_esp(spi=spi, **numbers, keys=keys, payload=inner, next_header=4, iv=number.to_bytes(8))
 
 
-def send(inner, packets=1, *, mark=0, device=""):
+def send(inner, packets=1, *, mark=0):
     with socket.socket(socket.AF_INET6 if ":" in inner else socket.AF_INET, socket.SOCK_DGRAM) as udp:
         udp.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, mark)
-        udp.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, device.encode())
         for _ in range(packets):
             with suppress(OSError):
                 udp.sendto(b"payload", (inner, 9))
-
-
-@pytest.fixture
-def interface(real_rig):
-    run("ip link add ipsec7 type xfrm if_id 7; ip link set ipsec7 up; ip route add 10.99.2.1 dev ipsec7")
-    yield
-    run("ip link delete ipsec7")
 
 
 @pytest.mark.parametrize("is_older", [False, True], ids=["new", "older than the sysctls"])
@@ -100,7 +92,8 @@ async def test_each_reading_has_every_packet_and_fetches_only_the_used_sa(
     readings, request, kind, sending, is_older
 ):
     if sending is None:
-        request.getfixturevalue("interface")
+        run("ip link add ipsec7 type xfrm if_id 7; ip link set ipsec7 up; ip route add 10.99.2.1 dev ipsec7")
+        request.addfinalizer(lambda: run("ip link delete ipsec7"))
     if not is_older:
         await readings.begin()
     inner, outbound = tunnel(**kind)
@@ -201,16 +194,17 @@ async def test_sysctls_that_were_changed_are_set_again(readings):
     assert sa_events.has_default_thresholds()
 
 
-async def test_the_dump_finds_an_sa_without_a_timer_which_then_stays_fresh(readings, monkeypatch):
+async def test_the_audit_finds_an_sa_without_a_timer_which_then_stays_fresh(readings):
     TIMER.write_text("0")
     inner, _ = tunnel()
-    monkeypatch.setattr(sa_follower, "DUMP_S", 2)
     await readings.begin()
+    assert await readings.read(1) == 0
     send(inner)
-    assert await readings.read(2) is None
+    await readings.follower.audit()
+    assert await readings.read() == 1
     for after_s in (0, 1, 1.5, 0):
         send(inner)
-        await readings.read(after_s)
+        assert await readings.read(after_s) == 1
 
 
 async def test_random_traffic_at_any_interval(readings):
@@ -222,3 +216,12 @@ async def test_random_traffic_at_any_interval(readings):
             await trio.sleep(draw.choice((0.01, 0.1, 0.4, 0.8)) * draw.random())
             send(draw.choice(inners), draw.randrange(1, 4))
         await readings.read()
+
+
+async def test_more_sas_than_one_system_call_receives(readings):
+    await readings.kernel.add_sas([gcm_sa(spi) for spi in range(0x1000, 0x1400)])
+    await readings.begin()
+    await readings.kernel.set_numbers([SetNumbers(id=SaId(0x1000 + at, CLIENT), sent=9) for at in range(300)])
+    assert await readings.read(1) == 300
+    await readings.follower.audit()
+    assert await readings.read(1) == 0
