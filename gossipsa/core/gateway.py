@@ -5,12 +5,12 @@ returned effects in order. It passes `TimerDue` when `next_deadline_ns` is reach
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from random import Random
 
 from gossipsa.core.clients.clients import Clients
-from gossipsa.core.clients.liveness_checks import is_part_of_check
+from gossipsa.core.clients.liveness_checks import is_routine_check
 from gossipsa.core.clients.scheduler import Entry, Scheduler, Step
 from gossipsa.core.drain import Drain
 from gossipsa.core.first_contact import FirstContact, is_unsealed
@@ -303,9 +303,9 @@ class Gateway:
                     self._left_in_drain.add(effect.client)
         return tuple(effects)
 
-    def can_wait(self, event: inputs.Input, waiting: Sequence[inputs.Input]) -> bool:
-        """True if an input may join those that wait for the next run, instead of causing one."""
-        return is_part_of_check(self._replicator, event, waiting)
+    def can_wait(self, event: inputs.Input) -> bool:
+        """True if an input may wait a moment for the next run, instead of causing one."""
+        return is_routine_check(self._replicator, event)
 
     def _check_for_stall(self, now_ns: int) -> None:
         """Notice a stall before the first input. SWIM may notice it only after clients' waiting packets."""

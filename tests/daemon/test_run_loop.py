@@ -50,7 +50,7 @@ class ScriptedCore:
     def next_deadline_ns(self) -> int | None:
         return self.deadline_ns
 
-    def can_wait(self, event: Input, waiting: Sequence[Input]) -> bool:
+    def can_wait(self, event: Input) -> bool:
         return isinstance(event, IkeReceived)
 
     def kinds(self) -> list[type[Input]]:
@@ -469,8 +469,8 @@ async def test_busy_loop_fetches_a_datagram_that_the_reader_has_yet_to_see(nurse
 CHECK = IkeReceived(source=Endpoint(HERE, 1), destination=Endpoint(HERE, 2), data=b"")
 
 
-@pytest.mark.parametrize(("gap_s", "runs", "longest_s"), [(0.5, 100, 0), (0.013, 14, 0.1)])
-async def test_only_frequent_checks_are_gathered(nursery, autojump_clock, gap_s, runs, longest_s):
+@pytest.mark.parametrize(("gap_s", "runs", "longest_s"), [(0.5, 100, 0.1), (0.013, 13, 0.1)])
+async def test_checks_wait_only_a_moment_for_each_other(nursery, autojump_clock, gap_s, runs, longest_s):
     core, sent_ns = ScriptedCore(), []
     loop = RunLoop(core, carry_out=_nothing, clock_ns=_trio_ns)
     nursery.start_soon(loop.run)

@@ -1,12 +1,10 @@
-"""Recognises the inputs of a client's routine liveness check, which the IKE daemon answers by itself.
+"""Recognises a client's routine liveness check, which the IKE daemon answers by itself.
 
-They are most of a large gateway's inputs. The driver may hold them back for a moment, so that one run and one
-message to each replica serve many. A new owner copes with a message ID that its copy lacks.
+Checks are most of a large gateway's inputs. The driver may hold one back for a moment, until the IKE daemon
+reports its new message ID, so that one run serves many.
 """
 
-from collections.abc import Sequence
-
-from gossipsa.core.model.inputs import ClientChanged, IkeReceived, Input
+from gossipsa.core.model.inputs import IkeReceived, Input
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import HEADER_BYTES, decode_header
@@ -17,23 +15,10 @@ _FIRST_PAYLOADS = frozenset(bytes([each]) for each in (PayloadType.NONE, Payload
 """A check is empty, or detects NAT. The type of the first encrypted payload is not encrypted."""
 
 
-def is_part_of_check(replicator: Replicator, event: Input, earlier: Sequence[Input]) -> bool:
-    """True for an own client's next check, and for the report of nothing but one of the `earlier` checks."""
-    if isinstance(event, IkeReceived):
-        return _is_check(replicator, event)
-    if not isinstance(event, ClientChanged) or (owned := replicator.get(event.client)) is None:
+def is_routine_check(replicator: Replicator, event: Input) -> bool:
+    """True for the next check of an own client, from its known address."""
+    if not isinstance(event, IkeReceived):
         return False
-    state = owned.record.state
-    ike_sa = state.ike_sa
-    spis = ike_sa.spis.initiator + ike_sa.spis.responder
-    if not any(isinstance(each, IkeReceived) and each.data.startswith(spis) for each in reversed(earlier)):
-        return False
-    return event.state == state.with_message_ids(
-        initiator=ike_sa.message_id_initiator, responder=ike_sa.message_id_responder + 1
-    )
-
-
-def _is_check(replicator: Replicator, event: IkeReceived) -> bool:
     try:
         header = decode_header(event.data)
     except IkeMessageError:

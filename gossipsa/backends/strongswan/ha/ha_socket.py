@@ -13,6 +13,7 @@ import time
 import trio
 
 from gossipsa.backends.ha_guard.sockets import make_exclusive
+from gossipsa.backends.strongswan.ha.doorbell import Doorbell
 from gossipsa.backends.strongswan.vici.charon_process import uptime_s
 from gossipsa.identifiers import Endpoint
 
@@ -47,6 +48,7 @@ class HaSocket:
         self.foreign_count = 0
         self.arrivals_s: list[float | None] = []
         self._peer = connected.getpeername()
+        self._bell = Doorbell(connected.family, connected.getsockname()[1])
         make_exclusive(connected)
         self._enlarge_receive_buffer(receive_buffer_bytes)
         self._socket.setsockopt(socket.SOL_SOCKET, _SO_RXQ_OVFL, 1)
@@ -67,9 +69,11 @@ class HaSocket:
         return cls(opened, receive_buffer_bytes=receive_buffer_bytes)
 
     def close(self) -> None:
+        self._bell.close()
         self._socket.close()
 
     async def wait_readable(self) -> None:
+        await self._bell.pause()
         await trio.lowlevel.wait_readable(self._socket)
 
     def receive_batch(self, at_most: int = BATCH_DATAGRAMS_MAX) -> list[bytes]:
@@ -103,6 +107,7 @@ class HaSocket:
                 self.arrivals_s.append(began_s - waited_s if waited_s > 0 else None)
             else:
                 self.foreign_count += 1
+        self._bell.note(batch)
         return batch
 
     def send(self, *datagrams: bytes) -> bool:
