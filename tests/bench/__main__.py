@@ -259,8 +259,8 @@ def _sizes(text: str) -> tuple[int, ...]:
 
 def _counts(text: str) -> tuple[int, ...]:
     counts = tuple(int(part) for part in filter(None, text.split(",")))
-    if not all(1 <= count <= 30_000 for count in counts):
-        raise argparse.ArgumentTypeError("1 to 30000")
+    if not all(1 <= count <= 60_000 for count in counts):
+        raise argparse.ArgumentTypeError("1 to 60000")
     return counts
 
 
