@@ -35,6 +35,7 @@ from gossipsa.backends.strongswan.ha.sa_translation import (
     spis_of,
 )
 from gossipsa.core.model.inputs import ClientChanged, ClientDeleted
+from gossipsa.core.replication.client_index import ClientIndex
 from gossipsa.errors import CallerError, GossipsaError, PeerError
 from gossipsa.identifiers import CLIENT_ID_BYTES, ClientId, Endpoint, IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa, IkeSpis, Uncarried
@@ -113,6 +114,8 @@ class _Client:
     lifetimes: Lifetimes = ()
     new_keys: frozenset[int] | None = None
     """After `take_up`: the outbound SPIs from later CHILD_ADDs. charon sends each of those only once."""
+    packed: tuple[bytes, ...] = ()
+    """Its keys in `ClientTable.by_address`."""
 
     def state(self) -> ClientState:
         alive = {child.ike_spis for child in self.children.values()}
@@ -142,6 +145,8 @@ class ClientTable:
     def __init__(self, *, limits: TableLimits | None = None) -> None:
         self._limits = limits or TableLimits()
         self._clients: dict[ClientId, _Client] = {}
+        self.by_address: ClientIndex[bytes] = ClientIndex()
+        """The clients by packed virtual IP."""
         self._early = EarlyLifetimes()
         self._by_spis: dict[IkeSpis, _Client] = {}
         self._half_open: dict[IkeSpis, _HalfOpen] = {}
@@ -201,11 +206,6 @@ class ClientTable:
     def forget_half_open(self) -> None:
         """Drop the half-open IKE_SAs of a charon that has died."""
         self._half_open.clear()
-
-    def virtual_addresses(self) -> Iterator[IpAddress]:
-        """Yield the virtual IPs of all clients."""
-        for client in self._clients.values():
-            yield from client.sas[client.current].virtual_addresses
 
     def client_of(self, spis: IkeSpis) -> ClientId | None:
         """Return the client to which a current or replaced IKE_SA belongs."""
@@ -323,6 +323,7 @@ class ClientTable:
             else:
                 found.sas[spis] = _with_message_ids_of(known, sa)
         found.current = told.current
+        self._index(found, found.sas[found.current].virtual_addresses)
         found.gone |= told.gone
         found.replacements = told.replacements
         for inbound_spi in told.deleted:
@@ -578,6 +579,11 @@ class ClientTable:
 
     def _touch(self, client: _Client) -> None:
         client.revision = self.revision = self.revision + 1
+        self._index(client, client.sas[client.current].virtual_addresses)
+
+    def _index(self, client: _Client, addresses: Iterable[IpAddress]) -> None:
+        before, client.packed = client.packed, tuple({each.packed: None for each in addresses})
+        self.by_address.replace(client.id, before, client.packed)
 
     def _changed(self, client: _Client) -> ClientChanged:
         self._touch(client)
@@ -609,6 +615,7 @@ class ClientTable:
 
     def _remove(self, client: _Client) -> None:
         del self._clients[client.id]
+        self._index(client, ())
         self._waiting.pop(client.id, None)
         for spis in client.sas:
             del self._by_spis[spis]

@@ -194,8 +194,7 @@ class AddressPools:
             del self._kept_s[address]
         if free:
             self._follower.read_messages()
-        leased = set(self._follower.table.virtual_addresses()) if free else set()
-        return [address for address in free if address not in leased]
+        return [address for address in free if not self._follower.table.by_address.of(address.packed)]
 
     def _has(self, address: IpAddress) -> bool:
         return any(address in network for network in self._networks)

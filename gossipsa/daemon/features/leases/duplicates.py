@@ -15,7 +15,7 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.daemon.features.leases.clashes import ATTACHMENT, losers, of_pool, tenant_of
 from gossipsa.daemon.features.leases.exchange import TENANTS_MAX
 from gossipsa.daemon.features.leases.host import LeaseHost
-from gossipsa.daemon.features.leases.ledger import bits_of, offsets_in, union
+from gossipsa.daemon.features.leases.ledger import offsets_in, union
 from gossipsa.daemon.features.leases.share import Tenant
 from gossipsa.daemon.features.task import Daemon
 from gossipsa.errors import IkeDaemonError
@@ -92,7 +92,7 @@ class Duplicates:
             for offset in addresses.offsets([packed])
         }
         peers = {name: each for name, each in keeper.peers.items() if inspection.is_live(name)}
-        served = bits_of(addresses.offsets(inspection.virtual_addresses()[0]))
+        served = self._host.owned.within(addresses)
         tenants: list[Tenant] = []
         for offset in offsets_in(served & union(each.served for each in peers.values()))[:TENANTS_MAX]:
             own = of_pool(inspection.owned_records_at((addresses.first + offset).packed), pool.connections)

@@ -13,10 +13,11 @@ from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.vici.charon_run import charon_run
 from gossipsa.core.failover.virtual_ips.address_book import lessee_of
 from gossipsa.daemon.features.absences import Absences
+from gossipsa.daemon.features.leases.address_bits import AddressBits
 from gossipsa.daemon.features.leases.exchange import Exchange
 from gossipsa.daemon.features.leases.gate import Gate
 from gossipsa.daemon.features.leases.keeper import Keeper
-from gossipsa.daemon.features.leases.ledger import WINDOW, Bits, Ledger, Range, below, bits_of
+from gossipsa.daemon.features.leases.ledger import WINDOW, Bits, Ledger, Range, below, bits_of, offsets_in
 from gossipsa.daemon.features.leases.ledger_file import LedgerFile
 from gossipsa.daemon.features.leases.share import Share, Tenant
 from gossipsa.daemon.features.leases.survey import Survey, count_leases, range_of
@@ -41,6 +42,9 @@ class LeaseHost(LeaseWatcher):
         self.name = daemon.inspection.name
         self.survey = Survey()
         self.gate = Gate(directory, port=configuration.ike_probe_port, nat_port=self._gateway.ike_port)
+        self.owned = AddressBits(lambda: self._inspection.virtual_addresses()[0])
+        self._copied = AddressBits(lambda: self._inspection.virtual_addresses()[1])
+        self._present = AddressBits(follower.table.by_address.keys)
         self.absences = Absences(daemon)
         self.exchange = Exchange(self._share, daemon.tell)
         self.exchange.on_removal = daemon.note_removal
@@ -96,7 +100,8 @@ class LeaseHost(LeaseWatcher):
                     elif stranded := self._leased_in_former_pools(state):
                         self._imported.setdefault(client, set()).update(stranded)
                     self.note(client, state)
-        self._imported = {client: each for client, each in self._imported.items() if table.ike_sa_of(client)}
+        for client in self._imported.keys() - table.clients():
+            del self._imported[client]
         if any(each.ledger.is_unsure for each in self.keepers.values()):
             await self._placeholders.disconnect()
 
@@ -170,11 +175,10 @@ class LeaseHost(LeaseWatcher):
                     yield ledger, offset, lessee
 
     def _share(self, pool: Range) -> Share:
-        owned, copied = self._inspection.virtual_addresses()
         fixed = 0
         for each in self.survey.pools:
             fixed |= pool.overlap(range_of(each)) * (each.source is Source.HA and bool(each.connections))
-        share = Share(served=bits_of(pool.offsets(owned)), blocked=bits_of(pool.offsets(copied)), fixed=fixed)
+        share = Share(served=self.owned.within(pool), blocked=self._copied.within(pool), fixed=fixed)
         for keeper in self.keepers.values():
             ledger = keeper.ledger
             shift = int(ledger.range.first) - int(pool.first)
@@ -244,18 +248,20 @@ class LeaseHost(LeaseWatcher):
         }
 
     def in_records(self, pool: Range) -> Bits:
-        owned, copied = self._inspection.virtual_addresses()
-        return bits_of(pool.offsets((*owned, *copied)))
+        return self.owned.within(pool) | self._copied.within(pool)
 
     def in_charon(self, pool: Range) -> Bits:
         """Leaves out new leases that `note` has yet to see. They would look like another gateway's."""
-        present = {each.packed for each in self._follower.table.virtual_addresses()}
-        if new := present.difference(*self._inspection.virtual_addresses()):
-            new.difference_update(each.packed for brought in self._imported.values() for each in brought)
-        unseen = bits_of(pool.offsets(new))
+        present = self._present.within(pool)
+        unseen = present & ~self.in_records(pool)
         for ledger in (each.ledger for each in self.keepers.values() if each.ledger.range == pool):
             unseen &= ~ledger.leased & ~ledger.held
-        return bits_of(pool.offsets(present)) & ~unseen
+        brought = (offset for offset in offsets_in(unseen) if self._is_brought(pool.first + offset))
+        return present & ~unseen | bits_of(brought)
+
+    def _is_brought(self, address: IpAddress) -> bool:
+        clients = self._follower.table.by_address.of(address.packed)
+        return any(address in self._imported.get(client, ()) for client in clients)
 
     async def ask(
         self, gateways: Collection[GatewayName], pool: Range, *, is_urgent: bool

@@ -4,6 +4,7 @@ charon gives an identity its own offline leases first, then unused addresses in 
 offline leases of others. Source: strongSwan, src/libcharon/attributes/mem_pool.c.
 """
 
+import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import reduce
@@ -48,7 +49,7 @@ def first_run(bits: Bits, length: int) -> int | None:
 
 
 def offsets_in(bits: Bits) -> list[int]:
-    return [offset for offset, digit in enumerate(reversed(f"{bits:b}")) if digit == "1"]
+    return [digit.start() for digit in re.finditer("1", f"{bits:b}"[::-1])]
 
 
 def bits_of(offsets: Iterable[int]) -> Bits:

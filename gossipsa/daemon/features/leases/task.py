@@ -29,7 +29,7 @@ from gossipsa.core.model.inputs import (
 from gossipsa.daemon.features.leases.duplicates import Duplicates
 from gossipsa.daemon.features.leases.exchange import MESSAGES
 from gossipsa.daemon.features.leases.host import LeaseHost
-from gossipsa.daemon.features.leases.ledger import WINDOW, Range
+from gossipsa.daemon.features.leases.ledger import WINDOW
 from gossipsa.daemon.features.leases.plan import Plan
 from gossipsa.daemon.features.leases.survey import range_of
 from gossipsa.daemon.features.task import Daemon, Task
@@ -70,8 +70,6 @@ class LeasesTask(Task):
         """charon has stopped before any pool had a keeper, as when a joining gateway loads the ha plugin."""
         self._failures, self._failure = 0, ""
         self._used: dict[str, int] = {}
-        self._scanned: dict[Range, int] = {}
-        self._scanned_s = -math.inf
         self._exposed_s: dict[str, float] = {}
         self._starved_s: dict[str, float] = {}
         self._round_began_s = math.inf
@@ -320,16 +318,10 @@ class LeasesTask(Task):
         return replace(status, pools=tuple(pools))
 
     def _lease_count(self, pool: Pool) -> int:
-        """The count of the last round. Other pools need a scan of all clients, which is rationed."""
+        """The count of the last round, or else that of the records."""
         if pool.name in self._used and pool.source is not Source.HA and self._charon.follower.is_up:
             return self._used[pool.name]
-        owned, copied = self._daemon.inspection.virtual_addresses()
-        now_s, addresses = trio.current_time(), range_of(pool)
-        if now_s >= self._scanned_s + (len(owned) + len(copied)) / _CLIENTS_A_SECOND:
-            self._scanned, self._scanned_s = {}, now_s
-        if addresses not in self._scanned:
-            self._scanned[addresses] = len(addresses.offsets({*owned, *copied}))
-        return self._scanned[addresses]
+        return self._host.in_records(range_of(pool)).bit_count()
 
     def _has_room_besides(self, pool: Pool, connection: str) -> bool:
         survey, version = self._host.survey, range_of(pool).first.version

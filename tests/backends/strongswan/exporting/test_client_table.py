@@ -707,3 +707,19 @@ def test_any_history_of_rekeys_survives_planning_and_replay(
     )
     state = msgspec.structs.replace(state, ike_sas=tuple(sas))
     assert replay(state, wire_format) == without_peer_addresses(state)
+
+
+def test_the_index_of_virtual_ips_follows_every_message() -> None:
+    table, most = ClientTable(), 0
+    for line in capture_lines():
+        table.handle(line.message, now_ns=0)
+        states = {client: table.state(client) for client in table.clients()}
+        expected = {
+            it.packed: (client,) for client in states for it in states[client].ike_sa.virtual_addresses
+        }
+        assert {key: table.by_address.of(key) for key in table.by_address.keys()} == expected  # noqa: SIM118
+        most = max(most, len(expected))
+    for client in table.clients():
+        table.forget(client)
+    assert most
+    assert not table.by_address.keys()

@@ -43,6 +43,9 @@ class Charon:
     """Stands for the adapter, its follower, client table, VICI session and placeholders."""
 
     def __init__(self):
+        self.by_address = SimpleNamespace(
+            keys=lambda: self._by_address().keys(), of=lambda packed: self._by_address().get(packed, ())
+        )
         self.follower = self.table = self.session = self.commands = self
         self.is_up, self.began_s, self.plugins = True, trio.current_time(), {"ha"}
         self.connections = {"net": SimpleNamespace(children={}, local_addresses=())}
@@ -63,8 +66,12 @@ class Charon:
             if command == "get-pools"
         }
 
-    def virtual_addresses(self):
-        return [address for each in self.states.values() for address in each.ike_sa.virtual_addresses]
+    def _by_address(self):
+        found = {}
+        for client, state in self.states.items():
+            for address in state.ike_sa.virtual_addresses:
+                found.setdefault(address.packed, []).append(client)
+        return found
 
     async def delete_ike_sa(self, client, reason):
         self._check()
