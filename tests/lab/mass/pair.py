@@ -28,7 +28,9 @@ from tests.lab.mass.readings import ReadingGaps
 from tests.lab.scenarios.race import CLIENTS_VARIABLE
 from tests.lab.vrrp_pair import replace_in
 
-POOL = ip_network(topology.POOLS if int(os.environ.get(CLIENTS_VARIABLE, "0")) > 30_000 else "10.99.128.0/17")
+POOL = ip_network(
+    "10.100.0.0/16" if int(os.environ.get(CLIENTS_VARIABLE, "0")) > 30_000 else "10.99.128.0/17"
+)
 REAL_CLIENTS, NEWCOMERS = 20, 6
 
 
