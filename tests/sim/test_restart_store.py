@@ -21,6 +21,12 @@ def test_single_gateway_needs_a_rekey_only_without_the_store(store, rekeys):
     assert events_of(f"g1 c1; 500 kill g1 {store} +1000").count("client-rekeyed") == rekeys
 
 
+@pytest.mark.parametrize(("absence", "rekeys"), [("stall", 0), ("crash", 1)])
+def test_returning_standby_needs_a_rekey_only_if_it_has_lost_its_lanes(absence, rekeys):
+    events = events_of(f"{LAN}; 500 {absence} g2 +6000; 520 kill g1 +500; 16000 ask c1")
+    assert events.count("client-rekeyed") == rekeys
+
+
 def test_sleeper_moves_after_a_restart_without_a_replica():
     events_of(f"{LAN}; 0 crash g2 +3000; 0 sleep c1 +8000; 500 kill g1 +2000; 3000 drain g1 +9000")
 

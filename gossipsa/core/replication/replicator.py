@@ -794,6 +794,12 @@ class Replicator:
         for replica in [replica for replica in self._departed if replica.gateway == gateway]:
             del self._departed[replica]
 
+    def expect_return(self, client: ClientId, replicas: Iterable[GatewayInstance]) -> None:
+        """Note an adopted client's unreachable replicas. They keep their lanes unless they restart."""
+        for replica in replicas:
+            if replica not in self._live_instances:
+                self._departed.setdefault(replica, {})[client] = Copy(has_lanes=True)
+
     def take_lost(self, replica: GatewayInstance) -> tuple[ClientId, ...]:
         """Return the owned clients whose records a gateway's previous instance may have held when it
         ended."""

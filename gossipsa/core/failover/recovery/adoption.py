@@ -240,7 +240,7 @@ class Adoption(FailoverComponent):
                     # The client was adopted early by `found`, and has disappeared since.
                     self._own_clients.deleted(client, EndReason.UNKNOWN)
                 continue
-            if client in self._inherited.on_trial:
+            if is_inherited := client in self._inherited.on_trial:
                 returned = self._inherited.on_trial.pop(client)
                 if not is_present:
                     if returned:
@@ -252,6 +252,8 @@ class Adoption(FailoverComponent):
                 continue
             if is_present and not self._contexts.is_leaving(client) and not self._has_moved_on(record):
                 self._own(record, now_ns)
+                if is_inherited:
+                    self._replicator.expect_return(client, record.replicas)
                 spis = (child.inbound_spi for child in record.state.children)
                 counters += [self._counters.pop(spi) for spi in spis if spi in self._counters]
             elif not is_present and self._ended_sessions.end_returned(record, now_ns):
