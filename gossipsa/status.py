@@ -527,6 +527,26 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
     """The `code` of the finding behind it; may be empty."""
 
 
+class SteeringStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """The public address on which all gateways are active, as one gateway steers it."""
+
+    public: str
+    """The address to which clients connect."""
+    addresses: tuple[str, ...]
+    """The service addresses behind it, which are the router's next hops."""
+    limited: tuple[str, ...] = ()
+    """Those for which this gateway knows all SPIs, and therefore limits the copies of other packets."""
+    has_probes: bool = True
+    """False if no probe of another live gateway has arrived for 10 s, so that forwarding is not tested."""
+    restored_ago_s: int | None = None
+    """How many seconds ago another program last deleted or changed the rules; None if none has."""
+
+    @property
+    def text(self) -> str:
+        """The addresses in words."""
+        return f"{self.public}, steered to {', '.join(self.addresses)}"
+
+
 class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The state of one gateway."""
 
@@ -630,6 +650,8 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """This gateway's own clients that have no service, counted by their `not_served`."""
     address_conflicts: tuple[str, ...] = ()
     """The addresses that this gateway holds and another host on the LAN answers for, as text."""
+    steering: SteeringStatus | None = None
+    """None without `[addresses] public`."""
 
     @property
     def ikev1(self) -> int:

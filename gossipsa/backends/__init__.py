@@ -8,6 +8,7 @@ interfaces, `ike_daemon` and `kernel.backend`, and then `reconciler`, which comb
 - `memory`: a kernel in user space and a stand-in for the IKE daemon, for the demo and the tests.
 - `reconciler`: installs, activates, restores and removes clients.
 - `addresses`: adds, announces and removes service addresses.
+- `steering`: leads the packets for one public address to the service addresses.
 - `guards`: keeps traffic for moved clients from leaving unencrypted.
 - `ha_guard`: keeps local users away from the HA link, which carries keys.
 - `netlink`, `packets`: what all of these use to talk to the kernel, and to build and filter packets.

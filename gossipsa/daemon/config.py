@@ -7,6 +7,7 @@ of the field's docstring is its description in docs/reference/settings.md.
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any, Literal
 
@@ -35,6 +36,7 @@ from gossipsa.daemon.features.conntrack.settings import ConnectionSettings
 from gossipsa.daemon.features.drills.settings import DrillSettings, take_drill_settings
 from gossipsa.daemon.features.notify.settings import NotifyProgram, take_program
 from gossipsa.daemon.features.radius.settings import RadiusSettings
+from gossipsa.daemon.features.steering.settings import take_public, why_not_served
 from gossipsa.daemon.features.stops.drain_progress import STOP_LIMIT_MAX_S
 from gossipsa.daemon.features.tracking.settings import TrackSettings, take_track
 from gossipsa.daemon.settings.declaration import (
@@ -216,6 +218,12 @@ class Configuration:
         default_factory=AddressBackendSettings, metadata=holds(Table("addresses"))
     )
     """How this host attracts the traffic for the service addresses that it holds."""
+    public_address: IPv4Address | None = field(
+        default=None, metadata=holds(Key("addresses", "public", take_public))
+    )
+    """One IPv4 address on which all gateways are active. The router sends its packets to any of the two to
+    four service addresses in `own` and `takes`, and the gateways pass each to its client's owner. Clients
+    must then connect to this address only. Needs `by = "lan"`, and the same value on every gateway."""
     seed_names: tuple[SeedName, ...] = field(default=(), metadata=holds(Key("mesh", "seeds"), reloads=True))
     """The entries of `[mesh] seeds` that are DNS names. `gateway.seeds` has the addresses."""
     track: TrackSettings = field(
@@ -387,6 +395,14 @@ def _take_dependent(tables: Mapping[str, ConfigTable], values: dict[str, Any]) -
     values["gateway.addresses"], values["address_backend"] = _take_addresses(
         tables["addresses"], is_memory=is_memory
     )
+    if (shared := values["public_address"]) is not None:
+        if is_memory or (values["ike_probe_port"], ike_port) != (IKE_PORT, IKE_NAT_PORT):
+            raise tables["addresses"].error(
+                "public", 'needs [kernel] backend = "xfrm" and the standard IKE ports'
+            )
+        settings = values["gateway.addresses"], values["address_backend"]
+        if why := why_not_served(shared, *settings, replicas=values["gateway.replication"].replicas):
+            raise tables["addresses"].error("public", why)
     groups = values["address_backend"].group
     for address in (each.address for group in groups for each in group.members):
         if address in (listen.address, advertise.address, *local):

@@ -72,6 +72,7 @@ OBJECTS: dict[type, str] = {
     status.DriftStatus: "Comparison of configurations",
     status.Difference: "Difference",
     status.RadiusStatus: "RADIUS sessions",
+    status.SteeringStatus: "Public address",
     status.MemberStatus: "Member",
     json_outputs.MemberRow: "Member row",
     status.ClientStatus: "Client",

@@ -30,22 +30,24 @@ from gossipsa.backends.netlink.framing import (
     split_messages,
 )
 
-INET, NETDEV = 1, 5
-INPUT, OUTPUT, EGRESS = 1, 3, 1
+INET, IP, NETDEV = 1, 2, 5
+_FAMILY_NAMES = {INET: "inet", IP: "ip", NETDEV: "netdev"}
+INPUT, OUTPUT, POSTROUTING, EGRESS = 1, 3, 4, 1
 NETWORK, TRANSPORT = 1, 2
 META_ETHERTYPE, META_PRIORITY, META_SKUID, META_NFPROTO, META_L4PROTO = 1, 2, 10, 15, 16
 TIMEOUTS, DYNAMIC = "NFT_SET_TIMEOUT", "NFT_SET_EVAL"
 ELEMENTS_AT_ONCE = 1_024
 """An attribute has at most 64 KiB, and a transaction must fit into the socket's buffer of 208 KiB."""
 _NFTABLES, _BATCH_BEGIN, _BATCH_END = 10, 16, 17
-_NEW_ELEMENTS, _GET_ELEMENTS, _DELETE_ELEMENTS = 12, 13, 14
-_LIST_TABLE, _LIST_SET, _LIST_ELEMENTS = 1, 2, 3
+_GET_RULES, _NEW_ELEMENTS, _GET_ELEMENTS, _DELETE_ELEMENTS = 7, 12, 13, 14
+_RULE_TABLE, _LIST_TABLE, _LIST_SET, _LIST_ELEMENTS = 1, 1, 2, 3
 _LIST_ELEM, _ELEM_KEY, _ELEM_TIMEOUT, _DATA_VALUE = 1, 1, 4, 1
 _VERDICT_REGISTER, _REGISTER = 0, 1
 _NF_DROP, _NF_ACCEPT = 0, 1
 _CMP_EQ, _CMP_NEQ = 0, 1
 _NETWORK_TO_HOST = 0
 _DYNSET_UPDATE, _DYNSET_DELETE = 1, 2
+_TABLE_OWNER = 2
 _NLM_F_APPEND = 0x800
 _TIMEOUT_S = 5.0
 
@@ -72,10 +74,11 @@ class Table(NamedTuple):
     name: str
 
     def __str__(self) -> str:
-        return f"the nftables table {'inet' if self.family == INET else 'netdev'} {self.name}"
+        return f"the nftables table {_FAMILY_NAMES[self.family]} {self.name}"
 
-    def create(self) -> bytes:
-        return self._message("NEW", "table", name=self.name, flags=0)
+    def create(self, *, is_owned: bool = False) -> bytes:
+        """No other program can change or flush an owned table. It ends with its `Connection`."""
+        return self._message("NEW", "table", name=self.name, flags=_TABLE_OWNER * is_owned)
 
     @cache  # noqa: B019 - tables are constants
     def delete(self) -> bytes:
@@ -96,9 +99,11 @@ class Table(NamedTuple):
             userdata=notes,
         )
 
-    def chain(self, name: str, hook: int, rules: Iterable[Rule], *, device: str | None = None) -> bytes:
+    def chain(
+        self, name: str, hook: int, rules: Iterable[Rule], *, device: str | None = None, priority: int = 0
+    ) -> bytes:
         """Create a base chain, or replace its rules."""
-        place = _attributes("hook", hooknum=hook, priority=0, dev=device)
+        place = _attributes("hook", hooknum=hook, priority=priority, dev=device)
         return (
             self._message("NEW", "chain", table=self.name, name=name, hook=place, type="filter")
             + self._message("DEL", "rule", table=self.name, chain=name)
@@ -206,9 +211,7 @@ class Connection:
 
 def list_keys(table: Table, name: str) -> list[bytes]:
     """Return the keys in a set; none if the kernel has no such set. Blocks, and raises KernelError."""
-    request = bytearray(table.dump(name))
-    answers = exchange(NETLINK_NETFILTER, request, timeout_s=_TIMEOUT_S, what=f"cannot read {table}")
-    found = [] if isinstance(answers, NetlinkRefusal) else [each[4:] for each in answers]
+    found = _dump(table, bytearray(table.dump(name)))
     for wanted in (_LIST_ELEMENTS, _LIST_ELEM, _ELEM_KEY, _DATA_VALUE):
         found = [
             each[start:end]
@@ -217,6 +220,19 @@ def list_keys(table: Table, name: str) -> list[bytes]:
             if kind == wanted
         ]
     return found
+
+
+def list_rules(table: Table) -> list[bytes]:
+    """Return a table's rules as the kernel encodes them. Blocks, and raises KernelError."""
+    header, name = struct.pack("!BBH", table.family, 0, 0), table.name.encode() + b"\0"
+    return _dump(
+        table, encode_request(_NFTABLES << 8 | _GET_RULES, header, [(_RULE_TABLE, name)], NLM_F_DUMP)
+    )
+
+
+def _dump(table: Table, request: bytearray) -> list[bytes]:
+    answers = exchange(NETLINK_NETFILTER, request, timeout_s=_TIMEOUT_S, what=f"cannot read {table}")
+    return [] if isinstance(answers, NetlinkRefusal) else [each[4:] for each in answers]
 
 
 def element(key: bytes, timeout_ns: int | None = None) -> bytes:

@@ -16,6 +16,7 @@ from gossipsa.cli.common.asking import add_config
 from gossipsa.errors import GossipsaError
 lazy from gossipsa.daemon.config import load_configuration
 lazy from gossipsa.daemon.features.guards.boot import guard_after_boot
+lazy from gossipsa.daemon.features.steering.boot import steer_after_boot
 lazy from gossipsa.daemon.main import run_daemon
 lazy from gossipsa.daemon.process.lazy_imports import resolve_lazy_imports
 
@@ -46,7 +47,8 @@ def add_run(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--guards-only",
         action="store_true",
-        help="only guard the client networks after a boot, and exit (used by gossipsa-guards.service)",
+        help="only guard the client networks and load the rules for `[addresses] public`, and exit "
+        "(used by gossipsa-guards.service at boot)",
     )
     parser.set_defaults(command=_run)
 
@@ -58,6 +60,7 @@ def _guard(file: Path) -> None:
 def _run(options: argparse.Namespace) -> None:
     if options.guards_only:
         _guard(options.config)
+        trio.run(steer_after_boot, options.config)
         return
     # Free the argument parser.
     gc.collect()

@@ -187,6 +187,10 @@ class Inspection:
         missing = (name for name in self._swim.members if not self._mesh.is_live(name))
         return {name: addresses for name in missing if (addresses := self._mesh.ike_addresses(name))}
 
+    def ike_addresses(self) -> list[IpAddress]:
+        """Return the IKE addresses of all other gateways, whether or not they are live."""
+        return [address for name in self._swim.members for address in self._mesh.ike_addresses(name)]
+
     def is_drained(self, name: GatewayName) -> bool:
         """Return True if another gateway was draining or drained when it was last heard."""
         return self._mesh.is_draining(name)
@@ -195,6 +199,10 @@ class Inspection:
         """Return the record of a client that this gateway owns. It contains key material."""
         owned = self._replicator.get(client)
         return owned.record if owned is not None else None
+
+    def record(self, client: ClientId) -> ClientRecord | None:
+        """Return the record of an own client, or decode a copy. It contains key material."""
+        return self.owned_record(client) or self._store.get(client)
 
     def owned_records(self) -> list[ClientRecord]:
         """Return the records of all clients that this gateway owns. They contain key material."""

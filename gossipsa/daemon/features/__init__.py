@@ -17,6 +17,7 @@
 - `joining`: tells the mesh that `gossipsa setup` has not finished here.
 - `reauthentication`: deadlines that follow their clients.
 - `groups`, `routed`, `address_requests`: what service addresses need beside the address itself.
+- `steering`: one public address on which all gateways are active.
 - `applications`: the stream of clients, and their attachments.
 
 In each package, the same file has the same job. The first two extend the classes in `feature` and `task`

@@ -19,6 +19,7 @@ from gossipsa.daemon.features.radius.feature import RadiusFeature
 from gossipsa.daemon.features.reauthentication.feature import ReauthenticationFeature
 from gossipsa.daemon.features.routed.feature import RoutedFeature
 from gossipsa.daemon.features.sessions.feature import SessionsFeature
+from gossipsa.daemon.features.steering.feature import SteeringFeature
 from gossipsa.daemon.features.stops.feature import StopsFeature
 from gossipsa.daemon.features.tracking.feature import TrackingFeature
 
@@ -30,6 +31,7 @@ FEATURES: tuple[Feature, ...] = (
     ConntrackFeature(),
     GuardsFeature(),
     RoutedFeature(),
+    SteeringFeature(),
     LeasesFeature(),
     InitiationFeature(),
     AddressRequestsFeature(),
