@@ -109,6 +109,11 @@ def add_setup_options(parser: argparse.ArgumentParser) -> None:
             option, metavar=metavar, action="append", default=[], help=f"{purpose}; repeatable"
         )
     parser.add_argument(
+        "--public-address",
+        metavar="ADDRESS",
+        help="one IPv4 address on which all gateways are active, in front of their service addresses",
+    )
+    parser.add_argument(
         "--address-method",
         choices=KINDS,
         help="how a service address is moved: lan announces it with ARP or NDP, route adds a route "
@@ -270,6 +275,7 @@ def setup_options(arguments: argparse.Namespace) -> SetupOptions:
         None if text is None else _parsed(option, text, _endpoint)
         for option, text in (("--listen", arguments.listen), ("--advertise", arguments.advertise))
     )
+    public = [] if arguments.public_address is None else [("addresses", "public", arguments.public_address)]
     return SetupOptions(
         config=arguments.config,
         command=shlex.join(repeat),
@@ -286,7 +292,7 @@ def setup_options(arguments: argparse.Namespace) -> SetupOptions:
         address_method=arguments.address_method,
         address_command=words,
         pools=dict(pools),
-        settings=tuple(_parsed("--set", each, parse_setting) for each in arguments.set),
+        settings=(*public, *(_parsed("--set", each, parse_setting) for each in arguments.set)),
     )
 
 

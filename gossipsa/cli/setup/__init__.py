@@ -6,7 +6,7 @@ The daemon knows nothing of this package.
 
 - Planning: `proposal` (options), `addresses`, `address_plan`, `pools` (virtual IPs), `keepalived`,
   `strongswan_edits`, `precautions`, and the package `plan`.
-- Refusing harmful plans: `address_checks`, `own_address`, `charon_warnings`.
+- Refusing harmful plans: `address_checks`, `own_address`, `public_address`, `charon_warnings`.
 - Applying: `terminal` asks for consent, `backup` writes the files, `switch_over` restarts the services.
 - Testing the result: `trial_move`, `verification`.
 - Going back: `undo_files` and `reversal` for files, `host_state` for addresses and guards.

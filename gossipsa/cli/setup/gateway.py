@@ -54,6 +54,7 @@ from gossipsa.cli.setup.pools import (
 )
 from gossipsa.cli.setup.precautions import plan_drop_ins, plan_spi_range, write_precautions
 from gossipsa.cli.setup.proposal import propose
+from gossipsa.cli.setup.public_address import require_steerable, route_advice
 from gossipsa.cli.setup.secret import SetupSecret, decode_secret
 from gossipsa.cli.setup.switch_over import SwitchOver
 from gossipsa.cli.setup.terminal import may_apply, may_restart, say, secret_text
@@ -120,6 +121,7 @@ class GatewaySetup:
         options = self._addresses.complete(survey, self._options, mesh)
         first_stage, planned = make_plan(survey, replace(options, pools={}))
         doubts = self._check_addresses(survey, planned, mesh)
+        require_steerable(survey, planned)
         if first_stage.files[0].is_changed:
             require_devices(planned)
         if is_deferred := handover.is_replaced(survey, planned) and self._controls_keepalived:
@@ -148,6 +150,8 @@ class GatewaySetup:
             unfinished = self._manual_start
         if not mesh.others and (authority := own_key(configuration)):
             invite(load_configuration(self._config), authority, self._pools, pending=planned)
+        for line in route_advice(planned):
+            say(line)
         if unfinished:
             raise GossipsaError(f"setup is not finished: {unfinished}. Then run this command again")
         is_regrouped = self._identity and changes and (self._linked or self._arguments.remove_address)

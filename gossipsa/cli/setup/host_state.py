@@ -14,6 +14,7 @@ from gossipsa.backends.addresses.host import HostAddresses, is_floating
 from gossipsa.backends.kernel.host_addresses import read_host_addresses
 from gossipsa.backends.kernel.xfrm.routing.guard_tables import DEVICE, RULE_PRIORITY
 from gossipsa.backends.netlink.addresses import AddressEntry, list_addresses_blocking
+from gossipsa.backends.steering.table import remove_steering
 from gossipsa.cli.setup.plan.group_tables import device_of
 from gossipsa.cli.setup.terminal import say
 from gossipsa.daemon.addresses.filtered_link import is_answered
@@ -67,6 +68,7 @@ def disable_daemon() -> None:
     if services.has_systemd(_NOTIFY_UNIT):
         services.stop(_NOTIFY_UNIT)
     trio.run(remove_gate)
+    remove_steering()
     # systemd disables the socket together with the service.
     services.enable(services.GOSSIPSA_UNITS[0])
 

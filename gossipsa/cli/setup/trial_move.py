@@ -68,8 +68,9 @@ class GroupMove:
                 self.bring_to(start)
             say(f"{self._address} is on {self._seen().holder or 'no gateway'}.")
             raise
-        if self._seen().home == target and was_found:
+        if self._seen().home == target and (was_found or self._configuration.public_address):
             # keepalived gave this host both groups of an active pair when the other gateway was set up.
+            # Behind a public address, the first gateway holds all until their homes join.
             self.bring_to(target)
 
     def bring_here(self) -> None:

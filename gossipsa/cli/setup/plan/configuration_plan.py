@@ -28,6 +28,7 @@ from gossipsa.cli.setup.plan.vrrp_plan import used_by_clients
 from gossipsa.config_files.config_table import read_toml
 from gossipsa.config_files.seeds import MESH_PORT
 from gossipsa.daemon.config import IKE_NAT_PORT, IKE_PORT, Configuration, load_configuration
+from gossipsa.daemon.features.steering.settings import ADDRESSES_MAX
 from gossipsa.daemon.settings.config_keys import fields_as_keys
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress
@@ -102,9 +103,9 @@ def plan_configuration(plan: Plan, survey: HostSurvey, options: SetupOptions) ->
     if ("ike", "daemon", "none") in options.settings:
         for key in fields_as_keys(CharonSettings):
             editor.set("ike", key, None, "It applies only to charon.")
-    # These tables are valid only once their service addresses are set. --linked-address adds to `linked`.
-    tables = ("nat",) if options.linked else ("nat", "linked")
-    late = [each for each in options.settings if each[0] == "addresses" and each[1] in tables and each[2]]
+    # These keys are valid only once their service addresses are set. --linked-address adds to `linked`.
+    keys = ("nat", "public") if options.linked else ("nat", "public", "linked")
+    late = [each for each in options.settings if each[0] == "addresses" and each[1] in keys and each[2]]
     for setting in options.settings:
         if setting not in late:
             editor.set(*setting, "")
@@ -120,6 +121,9 @@ def plan_configuration(plan: Plan, survey: HostSurvey, options: SetupOptions) ->
     _own_addresses(editor, survey, options)
     before = editor.load()
     _service_addresses(plan, editor, before, options)
+    is_public = any(key == "public" for _, key, _ in late) and not editor.get("replication", "replicas")
+    if is_public and len(editor.load().gateway.addresses.named) == ADDRESSES_MAX:
+        editor.set("replication", "replicas", ADDRESSES_MAX - 1, "Each gateway must know every client.")
     for setting in late:
         editor.set(*setting, "")
     if late:
