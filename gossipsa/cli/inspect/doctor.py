@@ -13,7 +13,7 @@ import msgspec
 from gossipsa.cli.command_parser import describe
 from gossipsa.cli.common.asking import add_config, add_json, ask, ask_status, print_json
 from gossipsa.cli.common.text_table import heading
-from gossipsa.cli.operate.verify import drill_table, summary
+from gossipsa.cli.operate.verify import drill_table, route_note, summary
 from gossipsa.core.inspection.client_choice import ClientChoice
 from gossipsa.daemon.admin.admin_client import DaemonRefusedError, DaemonUnreachableError
 from gossipsa.daemon.config import load_configuration
@@ -177,6 +177,7 @@ def render(diagnosis: Diagnosis, *, with_details: bool = False) -> Iterator[str]
     health = diagnosis.health or assess(None, findings=diagnosis.findings, unchecked=unchecked)
     yield from render_health(health, with_checks=True)
     yield from _details(diagnosis) if with_details else map(plain, _overview(diagnosis))
+    yield from route_note(diagnosis.steering)
 
 
 def _overview(diagnosis: Diagnosis) -> Iterator[str]:

@@ -75,6 +75,8 @@ def gateway_rows(status: GatewayStatus) -> dict[str, str]:
         "Local clients": _local_clients(status),
         "Standby for": f"{plural(status.roles.get('replica', 0), 'client')} of other gateways",
     }
+    if status.steering is not None:
+        rows["Public IP"] = status.steering.text
     if status.armed:
         rows["Armed for"] = f"{plural(sum(status.armed.values()), 'client')} of other gateways"
     if status.asleep:

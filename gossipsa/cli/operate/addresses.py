@@ -13,7 +13,7 @@ from gossipsa.cli.operate.address_move import await_copies, fetch, move, seen_by
 from gossipsa.config_files.spellings import host_address
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain, plural
-from gossipsa.status import AddressStatus, MemberStatus
+from gossipsa.status import AddressStatus, MemberStatus, SteeringStatus
 lazy from gossipsa.cli.operate.address_boot import take_free_addresses
 lazy from gossipsa.daemon.config import load_configuration
 
@@ -29,6 +29,7 @@ class _Known(msgspec.Struct):
     name: str
     addresses: tuple[AddressStatus, ...] = ()
     members: tuple[MemberStatus, ...] = ()
+    steering: SteeringStatus | None = None
 
     def is_live(self, gateway: str) -> bool:
         live = (member.name for member in self.members if member.state in ("alive", "suspect"))
@@ -199,6 +200,8 @@ def _list(known: _Known, *, as_json: bool) -> None:
     ]
     headings = ("ADDRESS", "HELD BY", "HELD FOR", "REASON", "HOME", "STANDBYS", "CLIENTS")
     print_table(headings, rows, right="CLIENTS")
+    if known.steering is not None:
+        print(f"Clients connect to the public address {known.steering.text}.")
     for each in known.addresses:
         if each.members:
             print(f"{each.address} moves together with {', '.join(each.members)}.")

@@ -7,13 +7,13 @@ from pathlib import Path
 import msgspec
 
 from gossipsa.cli.command_parser import describe
-from gossipsa.cli.common.asking import add_config, add_json, admin_socket, print_json
+from gossipsa.cli.common.asking import add_config, add_json, admin_socket, ask_summary, print_json
 from gossipsa.cli.common.text_table import table
 from gossipsa.cli.common.times import duration
 from gossipsa.daemon.admin.admin_client import DaemonRefusedError, ask_daemon
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain, plural
-from gossipsa.status import DrillResult, Verification
+from gossipsa.status import DrillResult, SteeringStatus, Verification
 
 _PATIENCE_S = 65.0
 """Longer than the daemon takes for any request."""
@@ -63,7 +63,9 @@ def _verify(options: argparse.Namespace) -> None:
     if options.json:
         print_json(verification)
     else:
-        print(summary(verification.results), "", *render(verification.results), sep="\n")
+        steering = msgspec.convert(ask_summary(options.config).get("steering"), SteeringStatus | None)
+        lines = (*render(verification.results), *route_note(steering))
+        print(summary(verification.results), "", *lines, sep="\n")
     if not verification.works:
         has_failed = any(each.outcome == "failed" for each in verification.results)
         raise GossipsaError("a drill failed" if has_failed else "not every drill could run")
@@ -75,6 +77,12 @@ def summary(results: Sequence[DrillResult]) -> str:
     others = {"failed": failed, "not checked": len(results) - passed - failed}
     rest = "".join(f", {count} {words}" for words, count in others.items() if count)
     return f"{passed} of {plural(len(results), 'drill')} passed{rest}."
+
+
+def route_note(steering: SteeringStatus | None) -> Iterator[str]:
+    """Drills go to the gateways' own addresses, and no gateway can test the router."""
+    if steering is not None:
+        yield plain(f"Not tested: the router's route to the public address {steering.text}.")
 
 
 def drill_table(results: Sequence[DrillResult], *, with_age: bool = False) -> Iterator[str]:

@@ -21,6 +21,7 @@ from gossipsa.status import (
     Failover,
     GatewayStatus,
     MemberStatus,
+    SteeringStatus,
     Unserved,
     UnservedClient,
 )
@@ -92,6 +93,8 @@ class Outlook(msgspec.Struct, frozen=True, kw_only=True):
     gateways: tuple[GatewayView, ...]
     addresses: tuple[AddressStatus, ...] = ()
     """The service addresses."""
+    steering: SteeringStatus | None = None
+    """The public address in front of them, if there is one."""
     health: Health | None = None
     """The health summary from which `level`, `title` and `lines` are derived."""
     drills: tuple[DrillResult, ...] = ()
@@ -142,6 +145,7 @@ def look_out(
         unserved=_named(reports),
         gateways=tuple(_gateways(statuses, health)),
         addresses=_addresses(statuses),
+        steering=own.steering,
         health=health,
         drills=tuple(drill for status in statuses for drill in status.drills),
         results=tuple(map(_result, entries[-_RESULTS_MAX:])),

@@ -32,7 +32,7 @@ from gossipsa.findings import (
     not_checked,
     problem,
 )
-from gossipsa.status import DrillResult, GatewayStatus, Happening
+from gossipsa.status import DrillResult, GatewayStatus, Happening, SteeringStatus
 
 _COMPARED = (
     Check.CLOCK,
@@ -72,6 +72,8 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     """The health summary of the mesh, with the findings as its reasons. The command always prints it."""
     drills: tuple[DrillResult, ...] = ()
     """The latest failover drills of all gateways that have `[verify] targets`."""
+    steering: SteeringStatus | None = None
+    """The public address of this gateway; None without `[addresses] public`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -157,6 +159,7 @@ def diagnose_mesh(
         not_checked=tuple(dict.fromkeys(survey.not_checked)),
         health=assess(reports.status, others=statuses, findings=survey.findings, unchecked=unchecked),
         drills=tuple(drill for each in (reports.status, *statuses) for drill in each.drills),
+        steering=reports.status.steering,
     )
 
 

@@ -125,6 +125,8 @@ function showGateways() {
     return starting.has(name) ? { ...gateway, state: "starting" } : gateway;
   });
   showMap(gateways, isLive ? outlook.addresses : [], showActions);
+  $("public-address").hidden = !outlook?.steering;
+  write($("public-address"), `Clients connect to the public address ${outlook?.steering?.public}.`);
 }
 
 // Round-trip times
