@@ -186,6 +186,7 @@ class Laboratory:
         more: str = "",
         ike: str = "",
         kernel: str = "",
+        addresses: str = "",
         without: Sequence[str] = (),
         **takeover: int,
     ) -> None:
@@ -194,7 +195,7 @@ class Laboratory:
         Args:
             replicas: copies of each client.
             more: further tables of the configuration.
-            ike, kernel: further lines of those tables.
+            ike, kernel, addresses: further lines of those tables.
             without: gateways that never join.
             takeover: settings of that table of the configuration that are not to have their defaults.
         """
@@ -210,6 +211,7 @@ class Laboratory:
             more += f"\n[replication]\nreplicas = {replicas}\n"
         for path in configurations.values():
             text = path.read_text().replace("[kernel]\n", f"[kernel]\n{kernel}")
+            text = text.replace("[addresses]\n", f"[addresses]\n{addresses}")
             path.write_text(text.replace("[ike]\n", f"[ike]\n{ike}") + f"\n{more}")
         self.nodes = {
             name: GossipsaNode(
