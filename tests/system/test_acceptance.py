@@ -21,7 +21,7 @@ OUTAGE_MAX_S = 2.0
 BGP_DELAY_S = 1.0
 """How much longer a flow may take whose route comes from a BGP session inside its tunnel."""
 CUTS = ("first cut", "second cut")
-LONG = ("frr", "authority", "cloud", "tutorial", "keepalived", "agent", "site", "vpn", "faults", "plugins")
+LONG = DEPLOYMENTS.keys() - {"lan", "bird"}
 
 
 def _drill(deployment, system):

@@ -24,6 +24,7 @@ HISTORIES = {
     "sites-cells-in-ci": cells.of_cells("sites", CELLS_IN_CI),
     **{name: History(file.read_text()) for name, file in FIXED.items()},
     "seed-without-slowdown": draw(4, clients=8, faults=4, mesh="pair"),
+    "seed-one-address": draw(7, clients=10, faults=5, mesh="one-address"),
     "seed-mixed": draw(5, clients=6, faults=4, mesh="mixed"),
 }
 SHORT = ("working-day", "two-data-centres", "sites-cells-in-ci")

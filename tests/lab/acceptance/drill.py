@@ -25,6 +25,7 @@ from tests.lab.acceptance.faults import SitesWithFaults
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.manual import Command, Step
 from tests.lab.acceptance.network import OUTSIDE, shell
+from tests.lab.acceptance.one_address import OneAddress
 from tests.lab.acceptance.one_lan import OneLan
 from tests.lab.acceptance.plugins import CloudWithPlugins
 from tests.lab.acceptance.sandbox import inspect_sandbox
@@ -50,6 +51,7 @@ DEPLOYMENTS: dict[str, type[Deployment]] = {
     "vpn": CloudVpn,
     "faults": SitesWithFaults,
     "plugins": CloudWithPlugins,
+    "one-address": OneAddress,
 }
 FINDINGS_FILE = "findings.json"
 SWITCH_OVER = "Switch over"

@@ -28,6 +28,7 @@ MESHES = {
     "mixed-sites": 1,
     "previous": 0,
     "one-pool": 1,
+    "one-address": 0,
 }
 """With weights. A mixed one has the previous release on one gateway, and `previous` on both of a pair."""
 _KINDS = {
@@ -75,7 +76,8 @@ _UNTIMED_EVERY = 4
 def draw(seed: int, *, clients: int, faults: int, mesh: str = "") -> History:
     history = draw_faults(seed, clients=clients, faults=faults, mesh=mesh)
     # Earlier releases lose the ages of keys, and never give up on a client that has vanished after a move.
-    return history if history.previous else with_lifetimes(history, random.Random(f"lifetimes {seed}"))
+    has_lifetimes = not history.previous and history.layout != "one-address"
+    return with_lifetimes(history, random.Random(f"lifetimes {seed}")) if has_lifetimes else history
 
 
 def draw_faults(seed: int, *, clients: int, faults: int, mesh: str = "") -> History:
@@ -113,7 +115,11 @@ class Author:
         self._dice.shuffle(kinds)
         for index in range(clients):
             kind = kinds[index % len(kinds)]
-            second = " second" if self.history.layout != "pair" and self._dice.random() < 0.4 else ""
+            second = (
+                " second"
+                if self.history.layout not in ("pair", "one-address") and self._dice.random() < 0.4
+                else ""
+            )
             self.history.add(f"client {kind}{1 + index // len(kinds)} {self._traits(kind)}{second}")
 
     def _traits(self, kind: str) -> str:
@@ -140,7 +146,7 @@ class Author:
             history.add("reload")
         for _ in range(dice.randint(3, 6)):
             history.add(self._action(verbs))
-        if not history.previous and dice.random() < _MISTAKE_SHARE:
+        if not history.previous and playable_mistakes(history.layout) and dice.random() < _MISTAKE_SHARE:
             self._write_mistake()
         cell = self._cell(_FAILED_BY_PREVIOUS if has_previous else ())
         if history.layout == "sites" and (cell.startswith("drain") or CELLS[cell].fault.strikes_new_owner):
@@ -226,7 +232,7 @@ def _without(verbs: Sequence[str], left_out: Collection[str]) -> list[str]:
 def _weight(name: str) -> int:
     """Prefer faults that are shared or move clients. Most cells of the matrix do neither."""
     cell = CELLS[name]
-    is_routing = "pair" not in cell.fault.layouts and "routed" in cell.fault.layouts and cell.role != STANDBY
+    is_routing = {"pair", "sites"}.isdisjoint(cell.fault.layouts) and cell.role != STANDBY
     if cell.role == ALL or name == "power-cut.owner" or name.startswith("drain-target") or is_routing:
         return 10
     return 1 if cell.role == STANDBY or cell.fault.outage_max_s == NO_LOSS else 4

@@ -72,11 +72,15 @@ _UNABLE = {
 }
 _NUMBER = re.compile(r"\d+(\.\d+)?")
 _OF_IDLE_STANDBY = ("outer-isolated", "outer-filtered")
+_NOT_STEERED = ("partition", "firewall-reload")
+"""Behind one address they cost traffic. `one_address_partitions` and `steering-deleted` take their place."""
 
 
 def playable_cells(layout: str) -> list[str]:
-    if layout == "routed":
+    if layout in ("routed", "one-address"):
         general = set(cells_of("pair")) & set(cells_of("sites"))
+        if layout == "one-address":
+            general = {each for each in general if CELLS[each].fault.name not in _NOT_STEERED}
         return [name for name, cell in CELLS.items() if name in general or layout in cell.fault.layouts]
     left_out = _OF_IDLE_STANDBY if layout == "active" else ()
     cells = cells_of("sites" if layout == "sites" else "pair")
@@ -200,7 +204,13 @@ class History:
             name
             for name, state in self.states.items()
             if state in ACTIONS[verb] and self.clients[name].isdisjoint(_UNABLE.get(verb, ()))
+            if not (verb == "reauth" and self.layout == "one-address" and self._has_roamed(name))
         ]
+
+    def _has_roamed(self, name: str) -> bool:
+        """Behind one address, its next login may then get another pool."""
+        actions = (step.meets or step for step in self.steps)
+        return any(each.verb == "roam" and name in each.arguments for each in actions)
 
     def admits(self, traits: Collection[str]) -> bool:
         """Tell whether the mesh can protect such a client."""
@@ -214,6 +224,8 @@ class History:
                 "apple",
                 "android",
             }.isdisjoint(traits)
+        if self.layout == "one-address":
+            return {"site", "libreswan", "transport", "ipv6", "second"}.isdisjoint(traits)
         has_ipv6 = not self.previous and self.layout != "routed"
         return "ipv6" not in traits or (has_ipv6 and {"site", "libreswan"}.isdisjoint(traits))
 
@@ -223,6 +235,7 @@ class History:
         _require(is_free, "choose an unused name of up to 10 lower-case letters and digits")
         timers = [each for each in traits if is_timer(each)]
         traits = [each for each in traits if each not in timers]
+        _require(not timers or self.layout != "one-address", "timers need a client's own address and pool")
         _require(
             set(traits) <= set(TRAITS),
             f"unknown trait; choose from {', '.join(TRAITS)}, or write =SECONDS after {', '.join(NAMES)}",
@@ -245,6 +258,7 @@ class History:
         _require(
             self.admits(traits),
             "the layout sites takes only plain strongSwan clients that are public, "
+            "one-address only road warriors with IPv4, "
             "and ipv6 is only for road warriors at a pair without the previous release",
         )
         _require(

@@ -11,6 +11,7 @@ from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.manual import Step
 from tests.lab.acceptance.matrix.layouts import Layout
 from tests.lab.acceptance.network import INSIDE, Node, Port, Switch, ip, shell
+from tests.lab.acceptance.one_address import GROUPS, PUBLIC_ADDRESS, OneAddress
 from tests.lab.acceptance.one_lan import SERVICE_ADDRESS, GatewayPair, OneLan, gateway_node
 from tests.lab.acceptance.three_sites import SitesWithBird
 from tests.lab.acceptance.two_data_centres import TwoDataCentres
@@ -55,6 +56,8 @@ class ChaosLayout(Layout):
     roots = (ROOT,)
     entrances: Sequence[Entrance]
     """One for IPv6 comes last."""
+    public_address = ""
+    """If there is one, all clients connect to it, and a hash chooses their entrance."""
     homes: Sequence[int] = (0, 1, 2)
     """The positions of the entrances' home gateways."""
     control: Node
@@ -136,6 +139,12 @@ class TwoActive(Pair):
     )
 
 
+class Steered(ChaosLayout, OneAddress):
+    public_address, service_address = PUBLIC_ADDRESS, GROUPS[0][0]
+    entrances = tuple(Entrance(*each) for each in GROUPS)
+    control, control_entrances = Ipv4Pair.control, Ipv4Pair.control_entrances
+
+
 class Sites(ChaosLayout, SitesWithBird):
     """The control is a fourth site, with static routes."""
 
@@ -187,7 +196,13 @@ class Routed(ChaosLayout, TwoDataCentres):
             gateway.enable("bird")
 
 
-LAYOUTS: dict[str, type[ChaosLayout]] = {"pair": Pair, "active": TwoActive, "sites": Sites, "routed": Routed}
+LAYOUTS: dict[str, type[ChaosLayout]] = {
+    "pair": Pair,
+    "active": TwoActive,
+    "sites": Sites,
+    "routed": Routed,
+    "one-address": Steered,
+}
 
 
 def layout_for(name: str, *, is_previous: bool) -> type[ChaosLayout]:

@@ -262,7 +262,8 @@ class Player:
         cell = CELLS[played.step.arguments[0]]
         lab, owners = self._lab, self._lab.owners()
         victim = self._last_victim = cell.victim(lab)
-        if not (cell.role == ALL or cell.fault.strikes_new_owner):
+        # Behind a public address, every gateway is in every client's path.
+        if not (cell.role == ALL or cell.fault.strikes_new_owner or lab.layout.public_address):
             struck = [victim, lab.others(victim)[0]] if cell.fault.name in _OF_TWO_GATEWAYS else [victim]
             if cell.fault.strikes_site:
                 struck = gateways_beside(lab, victim)

@@ -30,7 +30,7 @@ class RoutedMesh(Mesh):
             if each.sites:
                 routes.append(f"route add {each.sites}.0.0/16 via {each.next_hop}")
             if layout.service_address or each in layout.control_entrances:
-                routes.append(f"route add {each.pool} via {each.next_hop}")
+                routes.append(f"route replace {each.pool} via {each.next_hop}")
         ip("core", *routes)
 
     def _set_up(self) -> None:

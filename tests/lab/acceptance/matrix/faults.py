@@ -21,6 +21,8 @@ BOOT_S = 60.0
 SITE_S = 3.0
 PROBED_S = 30.0
 """For a fault that only probes of the service address, or a BGP keepalive, can find."""
+STEERING_S = 5.0
+"""For a gateway that no longer passes packets for the public address on."""
 LOSSY_S = 15.0
 """With random loss, only sessions and recovery count. A client's second retransmission comes after 11.2 s."""
 _EVERYWHERE = ("pair", "sites", "routed")
@@ -156,6 +158,15 @@ FAULTS = (
         roles=[OWNER],
         layouts=["pair", "routed"],
         others_max_s=LOSSY_S,
+    ),
+    Fault("steering-deleted", typed("nft flush ruleset"), STEERING_S, layouts=["one-address"]),
+    Fault(
+        "steering-filtered",
+        typed(*(f"iptables-legacy {each} FORWARD -i eth0 -o eth0 -j DROP" for each in ("-I", "-D"))),
+        STEERING_S,
+        is_lasting=True,
+        lasts_s=6,
+        layouts=["one-address"],
     ),
     _of_site("site-cut", between_sites.site_cut, SITE_S),
     _of_site("site-offline", between_sites.site_offline, SITE_S),
