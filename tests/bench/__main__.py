@@ -16,6 +16,7 @@ faults: power cut, reboot, charon's death and pulled cables on an installed pair
 move: clients moved by gossipsa, against connecting anew. Boots a kernel with ESP and stock strongSwan.
 upkeep: takeover, restarts, drain and return of 1,000 and 4,000 invented clients in that lab.
 tunnels: the takeover of 200 route-based tunnels, against 200 policy-based ones.
+steering: what one public address adds to a packet, and to the takeover of 4,000 clients.
 sweep: checking the routes and policies of 10,000 clients, and putting the routes back.
 charon: 1,000 and 10,000 IKE_SAs put into a stock charon, found again, and taken out.
 mesh: gossipsa's mesh, against Serf's (Debian's package `serf`). Needs iproute2 and iptables.
@@ -29,7 +30,7 @@ sim: the speed of the simulator, with whole gateways and clients.
 simmesh: membership in simulated meshes over many sites, and Lifeguard's experiment.
 compiled: the core compiled by mypyc, against the same source in Python. Needs gcc and Debian's python3-dev.
 
-The first eight need root. Raw results stay in the directory of results. If a table fails, the others still
+The first nine need root. Raw results stay in the directory of results. If a table fails, the others still
 run, and the exit status is 1.
 """
 
@@ -63,6 +64,7 @@ from tests.bench.session_log import sessions_table
 from tests.bench.state import measure as state
 from tests.bench.state.measure import RECORDS, RECORDS_MIN
 from tests.bench.state.table import state_table
+from tests.bench.steering import steering_tables
 from tests.bench.sweep import sweep_table
 from tests.bench.takeover import measure as takeover
 from tests.bench.takeover.table import takeover_table
@@ -163,6 +165,10 @@ def _tunnels(options: argparse.Namespace) -> Iterator[Table]:
     yield tunnels_table(options.results.resolve())
 
 
+def _steering(options: argparse.Namespace) -> Iterator[Table]:
+    return steering_tables(options.results.resolve())
+
+
 def _sweep(options: argparse.Namespace) -> Iterator[Table]:
     yield sweep_table()
 
@@ -228,6 +234,7 @@ _TABLES: dict[str, Callable[[argparse.Namespace], Iterator[Table]]] = {
     "move": _move,
     "upkeep": _upkeep,
     "tunnels": _tunnels,
+    "steering": _steering,
     "sweep": _sweep,
     "charon": _charon,
     "mesh": _mesh,

@@ -41,11 +41,15 @@ class Population:
     traffic_interval_s: between the pings of the other active clients. They share the gateways' processor.
     """
 
-    def __init__(self, size: int, gateway: str, *, all_follow: bool) -> None:
+    def __init__(
+        self, size: int, gateway: str, *, all_follow: bool, fits: Callable[[str], bool] = bool
+    ) -> None:
+        """`fits` chooses among the clients' possible addresses."""
+        addresses = (each for each in _NETWORK.hosts() if fits(str(each)))
         there = Endpoint(IPv4Address(gateway), 4500)
         self.clients = [
             Client(
-                Endpoint(_NETWORK[1 + at], 1024 + at),
+                Endpoint(next(addresses), 1024 + at),
                 there,
                 self._send,
                 is_strongswan=all_follow or at % 3 > 0,
