@@ -71,7 +71,6 @@ _EVERYDAY = {
     "Monitor": (
         ("status", "inspect.status:add_status", "Show the health of this gateway and the mesh."),
         ("doctor", "inspect.doctor:add_doctor", "Find problems on this gateway and in the mesh."),
-        ("members", "inspect.members:add_members", "List the gateways of the mesh."),
         ("clients", "inspect.clients:add_clients", "List this gateway's clients and their protection."),
         ("explain", "inspect.explain:add_explain", "Show one client's gateway, standbys and history."),
         ("sessions", "inspect.sessions:add_sessions", "List past and current sessions, and why they ended."),
@@ -117,6 +116,7 @@ _ADVANCED = {
         ),
     ),
     "Diagnostics": (
+        ("members", "inspect.members:add_members", "List the gateways of the mesh."),
         ("check", "inspect.checking:add_check", "Validate the configuration and key files."),
         ("rehearse", "inspect.rehearse:add_rehearse", "Show what would happen if a gateway failed now."),
         ("events", "inspect.events:add_events", "Show recent events from all gateways."),
