@@ -48,7 +48,8 @@ def _reasons(counts: Mapping[str, int]) -> str:
 
 def describe_failover(entry: Failover) -> str:
     """The cause and the result, without the time."""
-    what = " and ".join((plural(entry.moved, "client"), *entry.addresses))
+    clients = (plural(entry.moved, "client"),) if entry.moved or not entry.addresses else ()
+    what = " and ".join((*clients, *entry.addresses))
     where = f" to {', '.join(entry.to)} in {entry.duration_s:.1f} s" if entry.to else ""
     unconfirmed = f", {entry.unconfirmed} unconfirmed" if entry.unconfirmed else ""
     lost = f"{count_lost(entry)} lost" if entry.lost or entry.lost_is_complete else "number lost unknown"

@@ -3,7 +3,7 @@
 import argparse
 import re
 import time
-from datetime import date, datetime, timedelta, tzinfo
+from datetime import date, datetime, timedelta, timezone, tzinfo
 lazy from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 _UNITS_S = {"s": 1, "m": 60, "min": 60, "h": 3_600, "d": 86_400, "w": 604_800}
@@ -16,7 +16,7 @@ _MOMENT = re.compile(
     r"""(?P<day> today | yesterday | [0-9]{4}-[0-9]{2}-[0-9]{2}
         | (?:last\ )? (?:(?:mon|tues|wednes|thurs|fri|satur|sun)day | mon|tue|wed|thu|fri|sat|sun) )?
     (?: (?:^|[\ T]) (?P<hour>[0-9]{1,2}) : (?P<minute>[0-9]{2}) (?: : (?P<second>[0-9]{2}) (?:\.[0-9]+)? )? )?
-    (?: \ ? (?P<zone> Z | UTC | (?:UTC)? [+-][0-9:]{2,5} | (?<=\ ) [a-z]+/[a-z0-9_/+-]+ ) )?""",
+    (?: \ ? (?P<zone> Z | UTC | (?:UTC)? [+-][0-9:]{2,5} | (?<=\ ) [a-z][a-z0-9_/+-]+ ) )?""",
     re.IGNORECASE | re.VERBOSE,
 )
 
@@ -37,7 +37,10 @@ def _past_time(text: str) -> float:
 
 def past_span(text: str) -> tuple[float, float]:
     """The first and the last moment of the day, minute or second that an operator has typed."""
-    words = " ".join(text.split())
+    # systemd puts the weekday before a date.
+    words = re.sub(r"^[A-Z][a-z]{2} (?=[0-9]{4}-)", "", " ".join(text.split()))
+    if words == "now":
+        return now_s(), now_s()
     if age := re.fullmatch(rf"([0-9]{{1,9}}) ?({'|'.join(_UNITS_S)})( ago)?", words):
         then_s = now_s() - int(age[1]) * _UNITS_S[age[2]]
         return then_s, then_s
@@ -59,6 +62,10 @@ def past_span(text: str) -> tuple[float, float]:
 def _zone(text: str | None) -> tzinfo | None:
     if text is None:
         return None
+    if text.upper() in time.tzname and not text.upper().startswith("UTC"):
+        # This host's own abbreviations. Those of other zones are ambiguous.
+        is_standard = text.upper() == time.tzname[0]
+        return timezone(timedelta(seconds=-(time.timezone if is_standard else time.altzone)))
     if "/" in text:
         return ZoneInfo(text)
     return datetime.fromisoformat(f"2000-01-01T00:00{text.upper().removeprefix('UTC') or 'Z'}").tzinfo

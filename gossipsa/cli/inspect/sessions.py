@@ -12,12 +12,13 @@ import msgspec
 from gossipsa.cli.command_parser import describe
 from gossipsa.cli.common.asking import add_config, add_json, ask, print_json
 from gossipsa.cli.common.text_table import print_table, warning
-from gossipsa.cli.common.times import add_since, local_time, past_span
+from gossipsa.cli.common.times import add_since, local_time, now_s, past_span
 from gossipsa.daemon.admin.session_list import LIMIT, LIMIT_MAX, LoggedSession, SessionList, SessionSearch
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import encodable
 
 _GATEWAYS_SHOWN = 4
+_CLOCKS_DIFFER_S = 60
 
 
 def add_sessions(parser: argparse.ArgumentParser) -> None:
@@ -47,7 +48,8 @@ def add_sessions(parser: argparse.ArgumentParser) -> None:
     )
     add(
         "--user",
-        default="",
+        type=_name,
+        default=None,
         metavar="NAME",
         help="the authenticated identity, its part before an `@` or a dot, or its common name",
     )
@@ -85,6 +87,12 @@ def _address(text: str) -> str:
         raise argparse.ArgumentTypeError(f"{text[:60]!r} is not an IP address, such as 10.99.0.7") from None
 
 
+def _name(text: str) -> str:
+    if not text:
+        raise argparse.ArgumentTypeError("the name is empty. Leave the option out to list all users")
+    return text
+
+
 def _limit(text: str) -> int:
     if not (text.isdecimal() and len(text) < 9 and 1 <= int(text) <= LIMIT_MAX):
         raise argparse.ArgumentTypeError(
@@ -103,11 +111,13 @@ def _sessions(options: argparse.Namespace) -> None:
     if options.at and (since is not None or until is not None):
         raise GossipsaError("--at cannot be combined with --since or --until")
     since, until = options.at or (since, until)
+    if since is not None and since > now_s() + _CLOCKS_DIFFER_S:
+        raise GossipsaError(f"{local_time(since)} is in the future. Check the date and the time zone")
     if since is not None and until is not None and since > until:
         raise GossipsaError(f"--since {local_time(since)} is after --until {local_time(until)}. Add the day")
     search = SessionSearch(
         about=encodable(options.about),
-        user=encodable(options.user),
+        user=encodable(options.user or ""),
         virtual_ip=options.virtual_ip or "",
         remote=options.remote or "",
         connection=encodable(options.connection),
@@ -139,7 +149,8 @@ def _print(found: SessionList, search: SessionSearch) -> None:
     else:
         span = (("from", search.since), ("until", search.until))
         times = "".join(f" {word} {local_time(at)}" for word, at in span if at is not None)
-        print(f"No session matches{times}.")
+        hint = " Names and addresses match only as a whole." if search.about or search.user else ""
+        print(f"No session matches{times}.{hint}")
     if found.more:
         print("Earlier sessions are left out. To see them, use --limit or --until.")
     elif not (search.current or (found.sessions and search.since is None)):

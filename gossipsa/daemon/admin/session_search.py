@@ -20,11 +20,14 @@ FOUND_MAX = 1_000
 def search_texts(text: str) -> tuple[str, ...]:
     """Return the text and, if it reads as an address or a distinguished name, gossipsa's spelling of that.
 
+    An address may have a port, as `gossipsa clients` shows it.
+
     The text itself counts too, because a user name such as `x,ou=y@example.net` only looks like one of those.
     """
     spelled = re.sub(r"\s*,\s*(?=[\w.]+=)", ", ", text)
     with suppress(ValueError):
-        spelled = str(ip_address(text))
+        with_port = re.fullmatch(r"([0-9.]+):[0-9]+|\[(.+)\]:[0-9]+", text)
+        spelled = str(ip_address(with_port[1] or with_port[2] if with_port else text))
     return tuple(dict.fromkeys((text, spelled)))
 
 

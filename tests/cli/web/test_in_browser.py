@@ -122,7 +122,9 @@ def test_search_finds_whatever_the_table_shows_and_tab_passes_the_table() -> Non
             assert f"Matches: {matches}." in table
         search(page, "ent-0042")
         assert page.until(_TEXT, "#found h3").startswith("client-0042@")
-        assert search(page, "nobody")[0] == "No client “nobody” was found on 5 gateways."
+        assert search(page, "nobody")[0] == (
+            "No client “nobody” was found on 5 gateways. “gossipsa sessions” lists past sessions."
+        )
 
 
 def test_found_client_follows_a_failover_and_a_name_stays_text() -> None:

@@ -98,7 +98,7 @@ async function ask(own) {
   const result = answer.clients.length ? `Found ${plural(answer.clients.length, "client")}.`
     : own.isSelected ? "This client is no longer known."
     : matches ? `The table has ${plural(matches, "matching client")}. Select one for its details.`
-    : `No client “${own.text}” was found on ${plural(answer.asked.length, "gateway")}.`;
+    : `No client “${own.text}” was found on ${plural(answer.asked.length, "gateway")}. “gossipsa sessions” lists past sessions.`;
   write($("found-says"), result + (answer.silent.length ? ` ▲ No answer from ${answer.silent.join(", ")}.` : ""));
   patch($("found"), answer.clients.flatMap(account));
   showClients();

@@ -538,7 +538,8 @@ class Adoption(FailoverComponent):
         released: dict[GatewayName, list[RecordVersion]] = {}
         taken: dict[GatewayName, list[Ownership]] = {}
         for record in records:
-            self._outbox.report("client-released", client=record.client, detail=why)
+            if (end := self._shared.ended.get(record.client)) is None or not end.covers(record):
+                self._outbox.report("client-released", client=record.client, detail=why)
             if not self._is_accounted_for(record.client):
                 # mark: recovered-record-released
                 self._removals.release(record)

@@ -162,6 +162,9 @@ async def test_roaming_client_is_one_row_that_each_address_finds_in_its_own_time
         assert [len(each["sessions"]) for each in found] == [0, 1, 0]
         assert "127.0.0.8 (+2)" in await run(mesh.hosts[1], "sessions", "127.0.0.8")
         assert (await run(mesh.hosts[1], "explain", "client-0100")).count("Then:") == 2
+        for command in ("sessions", "explain"):
+            assert "client-0100" in await run(mesh.hosts[1], command, "127.0.0.9:4500")
+        assert "in the future" in await run(mesh.hosts[1], "sessions", "--at", "2099-01-01", status=1)
 
 
 async def test_limit_keeps_the_latest_sessions_of_all_gateways(tmp_path, monkeypatch):
