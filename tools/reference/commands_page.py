@@ -18,7 +18,7 @@ This page lists every command and option. `gossipsa COMMAND --help` and `man gos
 open the [admin socket](json.md#admin-socket).
 """
 _OUTPUT = """
-`explain`, `sessions`, `members`, `events`, `rehearse` and `doctor` answer for the whole mesh from any gateway.
+`explain`, `sessions`, `members`, `events`, `rehearse` and `doctor` answer for the whole mesh, on any gateway.
 The daemon asks the other gateways, and waits for a few seconds. Gateways that do not answer, or whose version
 is too old to be asked, are named on standard error. Another gateway reports a client only if the query is the
 client's whole identity, the part before an `@` or a dot, or its address.
