@@ -57,7 +57,8 @@ def test_a_resumed_owner_follows_a_client_that_roamed_at_its_lost_successor(meth
 
 def test_a_client_that_fails_over_without_its_keys_is_told_to_reconnect():
     faults = "0 sleep c1 +15000; 500 kill g1 +500; 500 kill g2 +500; 5000 crash g1 +4000"
-    assert play(f"g2 c1; 0 service lan; {faults}").fates == {"c1": Fate.LOST_SESSION}
+    assert play(f"g2 c1; 0 service lan; 0 nostore; {faults}").fates == {"c1": Fate.LOST_SESSION}
+    assert play(f"g2 c1; 0 service lan; {faults}").fates == {"c1": Fate.SERVED}
 
 
 def test_a_new_holder_gets_the_copy_that_only_another_replica_has_received():
