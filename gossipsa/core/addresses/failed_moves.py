@@ -4,6 +4,8 @@ from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.model.members import is_current, is_responsive
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 
+_RETURN_PAUSE_NS = 10_000_000_000
+
 
 class FailedMoves(AddressComponent):
     """Chooses where such an address goes, and keeps it from going back and forth."""
@@ -11,7 +13,8 @@ class FailedMoves(AddressComponent):
     def __init__(self, shared: AddressDependencies) -> None:
         super().__init__(shared)
         self._senders: dict[IpAddress, GatewayInstance] = {}
-        self._kept_until_ns: dict[IpAddress, int] = {}
+        self._kept_until_ns: dict[tuple[IpAddress, bool], int] = {}
+        """By address, and by whether the target is drained."""
         self._avoided: dict[IpAddress, tuple[GatewayInstance, int]] = {}
         """The instance that has returned each address, and until when our drain does not try it again."""
 
@@ -53,11 +56,15 @@ class FailedMoves(AddressComponent):
     ) -> GatewayName | None:
         """Choose the next holder of an address none of whose clients can be imported here.
 
-        A gateway in service gets it only once. If that one fails too, the clients are told to reconnect.
+        A gateway in service gets it only once. If that one fails too, the clients are told to reconnect. A
+        drained gateway gets it repeatedly, but not at once: if it fails too, its drain passes it back.
         """
         to = standby or self.waiting_sender(address)
-        if to is not None and not self._peers.is_draining(to):
-            if now_ns < self._kept_until_ns.get(address, 0):
-                return None
-            self._kept_until_ns[address] = now_ns + self._takeover.hold_ns
+        if to is None:
+            return None
+        is_drained = self._peers.is_draining(to)
+        if now_ns < self._kept_until_ns.get((address, is_drained), 0):
+            return None
+        pause_ns = _RETURN_PAUSE_NS if is_drained else self._takeover.hold_ns
+        self._kept_until_ns[address, is_drained] = now_ns + pause_ns
         return to
