@@ -31,6 +31,7 @@ _PUBLIC, _OWN, _NOWHERE = "203.0.113.1", "192.0.2.102", "198.18.0.1"
 _STEERING = Steering(IPv4Address(_PUBLIC), tuple(IPv4Address(f"192.0.2.10{each}") for each in (1, 2, 3)))
 _CLIENTS, _INNER_BYTES = 50_000, 1_398
 _BATCH, _BATCHES, _ROUNDS = 500, 4, 15
+_PATIENCE_NS = 5 * 10**9
 _KEY = bytes(20)
 _CIPHERS = {
     "AES-GCM": (0xC000_0001, f"aead rfc4106(gcm(aes)) 0x{_KEY.hex()} 128"),
@@ -80,12 +81,16 @@ def _send_ns(to: str, packet: bytes, *, leaves_by: str = "") -> float:
     messages = struct.pack("PIPNPNi0PI0P", 0, 0, ctypes.addressof(vector), 1, 0, 0, 0, 0) * _BATCH
     send, batch = ctypes.CDLL(None).sendmmsg, ctypes.create_string_buffer(messages)
     with socket_in("sender", lambda: socket.socket(type=socket.SOCK_DGRAM)) as link:
+        link.bind(("0.0.0.0", 4500))
         link.connect((to, 4500))
         before, began_ns = sent(), time.perf_counter_ns()
         count = sum(send(link.fileno(), batch, _BATCH, 0) for _ in range(_BATCHES))
+        # Under load, the kernel leaves the rest to a thread.
+        while leaves_by and sent() - before < count and time.perf_counter_ns() - began_ns < _PATIENCE_NS:
+            os.sched_yield()
         took_ns = time.perf_counter_ns() - began_ns
     assert count == _BATCH * _BATCHES, count
-    assert not leaves_by or sent() - before >= count, f"packets for {to} do not leave by {leaves_by}"
+    assert not leaves_by or sent() - before >= count, f"{sent() - before} of {count} left by {leaves_by}"
     return took_ns / count
 
 
