@@ -184,6 +184,8 @@ def _partitions(mesh, count):
 
     def filter_between(name, action):
         rule = f"iptables-legacy -t raw {action} PREROUTING -m mac --mac-source {{}} -j DROP"
+        # The mesh passes the router, and steered packets do not.
+        (topology.part if action == "-A" else topology.join)(topology.GATEWAY[name])
         for other in SERVICE.keys() - {name}:
             shell(name, rule.format(hardware[other]))
             shell(other, rule.format(hardware[name]))
