@@ -29,10 +29,17 @@ class SimulatedRestartStore:
         self.has_failed = False
         self._records: dict[ClientId, ClientRecord] = {}
         self._is_open = False
+        self._signing_key = b""
 
     def readable(self) -> tuple[ClientRecord, ...]:
         """Return what the next instance would inherit."""
         return () if self.next_fault else tuple(self._records.values())
+
+    def use_identity(self, signing_key: bytes) -> None:
+        """A store that was written under another mesh identity is foreign."""
+        if self._records and signing_key != self._signing_key:
+            self.next_fault = self.next_fault or StoreFault.WIPE
+        self._signing_key = signing_key
 
     def open(self) -> tuple[ClientRecord, ...]:
         records, fault, self.next_fault = self.readable(), self.next_fault, None

@@ -19,10 +19,11 @@ from typing import Any
 import msgspec
 
 from gossipsa.core.model.effects import Effect
-from gossipsa.core.model.inputs import Deletion, Input
+from gossipsa.core.model.inputs import Deletion, Input, RekeyTimesListed
 from gossipsa.identifiers import Secret
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
+from sim.timers.lifetimes import Lifetimes
 from tests.releases.earlier_release import LATEST, made_once
 
 RENAMED: dict[str, str] = {
@@ -76,6 +77,11 @@ class LatestCore:
         if counterpart(type(event), THEIRS) is None:
             # The release's driver did not report such things.
             return ()
+        if isinstance(event, RekeyTimesListed):
+            # It also listed the children's times.
+            seconds = {(name, ""): each for name, each in event.seconds.items()}
+            seconds |= {(name, "net"): Lifetimes().child.rekey_time for name in event.seconds}
+            event = RekeyTimesListed(seconds)
         return translated(self._core.handle(translated(event, THEIRS), now_ns=now_ns), OURS)
 
     def handle_all(self, events: Iterable[Input], *, now_ns: int) -> tuple[Effect, ...]:

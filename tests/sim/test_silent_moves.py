@@ -119,12 +119,14 @@ def test_one_lost_request_only_delays_a_silent_move():
     assert not notes(outcome, "move-not-silent")
 
 
-@pytest.mark.parametrize("older", ["g1", "g2"])
-def test_a_move_to_or_from_the_latest_release_is_silent(older):
+@pytest.mark.parametrize(("older", "is_silent"), [("g1", False), ("g2", True)])
+def test_a_move_from_the_latest_release_brings_no_deadlines_and_one_to_it_is_silent(older, is_silent):
     outcome = play(f"{PAIR}; 500 drain g1 +20000", 2, make_core=latest_on(older))
     assert not outcome.problem
     assert notes(outcome, "client-moved")
-    assert not notes(outcome, "move-not-silent")
+    reasons = [each.text for each in notes(outcome, "move-not-silent")]
+    assert len(reasons) == (not is_silent)
+    assert all("lifetime of its keys is unknown" in each for each in reasons)
 
 
 @pytest.mark.parametrize("faults", ["1500 replay c1", "1075 crash g1 +3000; 20000 replay c1"])
