@@ -296,6 +296,7 @@ class Host:
         self.starts += 1
         if not self.has_restart_store:
             self.restart_store.next_fault = StoreFault.WIPE
+        assert self.enrolment is not None
         self.restart_store.use_identity(self.enrolment.identity.signing_key)
         self.ike_filter.delete()
         boot = BootId(self.random_stream("boot", self.starts).randbytes(BOOT_ID_BYTES))
