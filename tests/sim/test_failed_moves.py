@@ -127,16 +127,6 @@ def test_address_returns_once_from_a_target_that_cannot_import(standby):
     assert (cluster.trace.counts["address-left"], cluster.trace.counts["drained"]) == (2, 0)
 
 
-def test_address_does_not_return_to_a_drained_gateway_twice_in_a_row():
-    cluster = refusing()
-    Faults(cluster).drain("g1")
-    cluster.run_for(SECOND_NS)
-    moves = cluster.hosts["g2"].process.core._clients._parts.service_addresses.failed_moves
-    address = cluster.clients["c1"].session.state.ike_sa.remote.address
-    targets = [moves.choose_target(address, "g1", at_s * SECOND_NS) for at_s in (100, 101, 104, 111)]
-    assert targets == ["g1", None, None, "g1"]
-
-
 def test_survivor_retries_an_import_until_it_succeeds():
     cluster = refusing(quiet=True)
     cluster.hosts["g1"].power_off()

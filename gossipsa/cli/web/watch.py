@@ -148,7 +148,7 @@ class MeshWatch:
     def explain(self, text: str) -> dict[str, Any]:
         """What all gateways know about the clients with this identity, ID or address."""
         asked, endpoint = now_s(), _WITH_PORT.fullmatch(text)
-        answers = msgspec.convert(self._ask("explain", about=text), MeshAnswers)
+        answers = msgspec.convert(self._ask("explain", about=endpoint[1] if endpoint else text), MeshAnswers)
         clients = [
             {
                 "row": client.status and _row(client.status),

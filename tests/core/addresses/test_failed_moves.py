@@ -53,10 +53,10 @@ def test_address_returns_only_to_a_sender_that_still_waits(change):
     gateway.imports.awaited([CLIENT])
     gateway.peers.draining.add(OWNER.gateway)
     moves.passed(ADDRESS, OWNER, now_ns=NOW)
-    for _ in range(2):
-        assert moves.choose_target(ADDRESS, None, NOW) == OWNER.gateway
+    targets = [moves.choose_target(ADDRESS, None, NOW + after * S) for after in (0, 1, 10)]
+    assert targets == [OWNER.gateway, None, OWNER.gateway]
     change(gateway)
-    assert moves.choose_target(ADDRESS, None, NOW) is None
+    assert moves.choose_target(ADDRESS, None, NOW + 20 * S) is None
 
 
 def test_standby_in_service_gets_the_address_only_once():
