@@ -16,6 +16,8 @@ _ANNOUNCED = {
     "gossipsa.core.model.effects:FreezeIke: parameter hidden is gone",
     "gossipsa.core.model.effects:FreezeIke: parameter awaits_reports has lost its position",
     "gossipsa.core.model.inputs:ForwardingStarted is gone",
+    "gossipsa.core.model.inputs:ClientDeleted: parameter is_premature is gone",
+    *(f"gossipsa.core.model.inputs:Deletion.{each} is gone" for each in ("CLOSED", "FORCED", "PENDING")),
 }
 """The breaks that the changelog lists. Empty it after a release."""
 

@@ -122,8 +122,7 @@ PLANTED_BUGS = {
         "backends/strongswan/vici/sa_listing.py",
         '_seconds(described, "rekey_bytes") or ',
         "",
-        "tests/backends/strongswan/vici/test_sa_listing.py"
-        "::test_a_child_with_any_volume_limit_has_no_rekey_time",
+        "tests/backends/strongswan/vici/test_sa_listing.py::test_volume_limits_of_a_child",
     ),
     "changed_sas_stated_as_final": PlantedBug(
         "core/failover/switchover/final_states.py",

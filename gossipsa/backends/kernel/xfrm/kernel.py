@@ -141,6 +141,7 @@ class XfrmKernel:
         departure_routes: the guards of clients that have moved away.
         absence_guards: the guards of clients whose traffic is here without their SAs.
         buffers: installs clients ahead of the IKE daemon.
+        follower: reads the SAs that have changed.
     """
 
     def __init__(
@@ -150,7 +151,6 @@ class XfrmKernel:
         xfrm: RequestSocket,
         route: RequestSocket,
         associations: SecurityAssociations,
-        follower: SaFollower,
         left: Sequence[PolicyRecord],
         listing: PolicyListing,
         departures: Departures,
@@ -163,7 +163,7 @@ class XfrmKernel:
         self.marks_with_vti: Collection[Scope] = ()
         """The marks for which other gateways have a VTI, so that this one needs it too."""
         self._associations = associations
-        self._follower = follower
+        self.follower = SaFollower(associations, buffer_bytes=settings.event_buffer_bytes)
         self._listing = listing
         self._departures = departures
         self._route = route
@@ -193,7 +193,7 @@ class XfrmKernel:
             self.kept = KeptObjects(
                 ledger=xfrm,
                 associations=associations,
-                follower=follower,
+                follower=self.follower,
                 client_routes=self._routes,
                 guard_tables=self._guard_tables,
                 routing_protocol=settings.routing_protocol,
@@ -209,7 +209,7 @@ class XfrmKernel:
         return await self._associations.dump()
 
     async def sa_changes(self, known: Mapping[SaId, KernelSa]) -> SaChanges:
-        return await self._follower.changes(known)
+        return await self.follower.changes(known)
 
     async def sas_of(self, ids: Sequence[SaId]) -> tuple[KernelSa, ...]:
         return await self._associations.find(ids)
@@ -384,7 +384,6 @@ async def open_xfrm_kernel(
             ExpiryMonitor(
                 associations, send_limit, counters, buffer_bytes=settings.event_buffer_bytes
             ) as monitor,
-            closing(SaFollower(associations, buffer_bytes=settings.event_buffer_bytes)) as follower,
             IkeSockets(send_ike, counters, ike_port=settings.ike_port, nat_port=settings.ike_nat_port) as ike,
         ):
             async with trio.open_nursery() as nursery:
@@ -398,7 +397,6 @@ async def open_xfrm_kernel(
                     xfrm=xfrm,
                     route=route,
                     associations=associations,
-                    follower=follower,
                     left=left,
                     listing=listing,
                     departures=departures,
@@ -411,5 +409,6 @@ async def open_xfrm_kernel(
                     await kernel.create_guard_device()
                 await kernel.departure_routes.adopt()
                 nursery.start_soon(kernel.departure_routes.run)
-                yield kernel
+                with closing(kernel.follower):
+                    yield kernel
                 nursery.cancel_scope.cancel()
