@@ -59,6 +59,6 @@ def test_a_charon_that_stops_before_the_last_release_ends_no_session():
     mesh.wait_for(RemoveClient)
     assert mesh.status(OWNER).owned
     for client in mesh.states:
-        mesh.give(OWNER, ClientDeleted(client, Deletion.TERMINATED))
+        mesh.give(OWNER, ClientDeleted(client, Deletion.SHUTDOWN))
     mesh.wait(4)
     assert sum(mesh.status(name).owned for name in STANDBYS) == FEW
