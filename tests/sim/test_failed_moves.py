@@ -1,10 +1,12 @@
 """A move that fails costs no session: the former owner takes its clients back, although it is drained."""
 
 import errno
+from itertools import product
 
 import pytest
 
 from gossipsa.backends.memory.sad import Operation
+from gossipsa.core.model.end_reasons import EndReason
 from sim.addresses.service_cluster import ServiceCluster
 from sim.checkers import Checker, Patience
 from sim.engine.virtual_clock import SECOND_NS
@@ -162,3 +164,14 @@ def test_rekey_that_charon_misses_before_its_hang_is_noticed_is_requested_again(
     assert not outcome.problem
     assert outcome.cluster.trace.counts["rekey-refused"]
     assert outcome.cluster.trace.counts["client-rekeyed"]
+
+
+def test_a_client_that_no_gateway_can_import_is_reported_as_told_to_reconnect():
+    cluster = refusing()
+    for name, operation in product(cluster.hosts, (Operation.BLOCK_OUTBOUND, Operation.ADD_SAS)):
+        Faults(cluster).refuse(name, operation, errno.ENOMEM, 1_000)
+    Faults(cluster).drain("g1")
+    cluster.run_for(25 * SECOND_NS)
+    assert find_fates(cluster) == {"c1": Fate.LOST_SESSION}
+    (gone,) = (each.text for each in cluster.trace.notes if each.text.startswith("client-gone"))
+    assert EndReason.NOT_IMPORTED.text in gone

@@ -22,6 +22,7 @@ from gossipsa.core.failover.state.part import FailoverComponent, FailoverDepende
 from gossipsa.core.failover.state.states import Event, State
 from gossipsa.core.failover.takeover.takeovers import Takeovers
 from gossipsa.core.model.effects import SendIke
+from gossipsa.core.model.end_reasons import EndReason
 from gossipsa.core.model.members import is_responsive
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.timers import Timers, earliest
@@ -121,7 +122,12 @@ class LastResort(FailoverComponent):
     def ike_received(self, header: Header, data: bytes) -> None:
         order = self._orders.get(IkeSpis(header.spi_i, header.spi_r))
         if order is not None and order.rounds and header.is_response and header.message_id in order.rounds[0]:
-            order.is_answered |= is_authentic(data, order.ike_sa)
+            if order.is_answered or not is_authentic(data, order.ike_sa):
+                return
+            order.is_answered = True
+            if order.context.state in _IDLE and (record := self._record_of(order.context)) is not None:
+                # The session has no owner that would report its end.
+                self._outbox.report_gone(record, EndReason.NOT_IMPORTED)
 
     def next_deadline_ns(self) -> int | None:
         return earliest(self._failing.next_deadline_ns(), self._due.next_deadline_ns())
