@@ -704,7 +704,7 @@ class Host:
         self.note(f"client-deleted {daemon_session.name}")
         self._world.observe(ClientForgotten(client=daemon_session.name, gateway=self.name))
         if daemon_session.deleted and daemon_session.deleted.how is inputs.Deletion.SHUTDOWN:
-            # The adapter waits in vain for charon to answer a command.
+            # charon never answers the adapter's command.
             self._unconfirmed.append(daemon_session)
         else:
             self._report_deletion(daemon_session)
