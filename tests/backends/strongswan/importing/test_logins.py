@@ -150,10 +150,7 @@ async def test_own_attempts_are_ended_rather_than_clients_logins_and_are_restart
             await gateway.request(
                 "load-conn", {name: branch | {"keyingtries": "0", "children": {"net": {"mode": "tunnel"}}}}
             )
-            await gateway.request("initiate", {"ike": name, "child": "net", "timeout": "-1"})
-        await until_connecting(gateway, SEGMENT_COUNT + 1)
         await follower.until(lambda: "two" in follower.charon.connections())
-        before = {sa.unique_id: sa.connection for sa in await gateway.ike_sas()}
         core = SimpleNamespace(
             name="b",
             has_settled=True,
@@ -164,6 +161,12 @@ async def test_own_attempts_are_ended_rather_than_clients_logins_and_are_restart
         settings = CharonSettings(vici_path=gateway.vici_path)
         initiator = Initiator(follower.charon, settings, AddressSettings(own=tuple(holders)), core)
         initiator.follow(CapabilitiesChanged())
+        # The address arrives first, because its arrival would restart an attempt too.
+        await initiator._tick()
+        for name in ("one", "two"):
+            await gateway.request("initiate", {"ike": name, "child": "net", "timeout": "-1"})
+        await until_connecting(gateway, SEGMENT_COUNT + 1)
+        before = {sa.unique_id: sa.connection for sa in await gateway.ike_sas()}
         nursery.start_soon(initiator.run)
 
         await activate(follower, imported)
