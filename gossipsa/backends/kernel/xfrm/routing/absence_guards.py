@@ -17,7 +17,12 @@ from gossipsa.backends.kernel.covering_network import network_of
 from gossipsa.backends.kernel.prefix import Prefix, prefix_of
 from gossipsa.backends.kernel.xfrm.codec.uapi import Selector, pack_prefix
 from gossipsa.backends.kernel.xfrm.pacing import paced
-from gossipsa.backends.kernel.xfrm.routing.guard_tables import NETWORK_TABLES, GuardTables, table_for
+from gossipsa.backends.kernel.xfrm.routing.guard_tables import (
+    NETWORK_TABLES,
+    GuardTables,
+    is_guarded_from_all_forwarded,
+    table_for,
+)
 from gossipsa.backends.kernel.xfrm.routing.ike_routes import IkeRoutes
 from gossipsa.backends.kernel.xfrm.spd.guards import LAST_PRIORITY
 from gossipsa.backends.kernel.xfrm.spd.policies import (
@@ -133,6 +138,8 @@ class AbsenceGuards:
             sources=[each.to_network() for each in sources],
             destinations=[network_of(route.destination) for route in routes],
         )
+        if not is_from_anywhere:
+            await self._route_forwarded(width, traffic)
         if not traffic:
             self._used.discard(group)
         return {
@@ -140,6 +147,16 @@ class AbsenceGuards:
             for route in await self._ike_routes.leading_outside(routes)
             for source in sources
         }
+
+    async def _route_forwarded(self, width: int, sites: Collection[Match]) -> None:
+        networks = {
+            it.destination for it in sites if is_guarded_from_all_forwarded(it.destination, it.source)
+        }
+        await self._tables.replace_forwarded(
+            table_for("forwarded to absent sites", NETWORK_TABLES),
+            _VERSIONS[width],
+            destinations=[it.to_network() for it in quick_cover(networks, width=width, at_most=NETWORKS_MAX)],
+        )
 
 
 def _first(network: Prefix) -> int:

@@ -15,11 +15,13 @@ import trio
 from gossipsa.backends.batches import in_turns
 from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination
 from gossipsa.backends.kernel.covering_network import network_of
+from gossipsa.backends.kernel.prefix import prefix_of
 from gossipsa.backends.kernel.xfrm.routing.guard_tables import (
     DEPARTURE_TABLES,
     RULE_PRIORITY,
     GuardTables,
     forwarded_rule,
+    is_guarded_from_all_forwarded,
     table_for,
 )
 from gossipsa.backends.kernel.xfrm.routing.ike_routes import IkeRoutes
@@ -50,10 +52,9 @@ async def guard_former_clients(
     """
     for version in (4, 6):
         for_all = _table_for([any_source(version)], is_reached_locally=False)
-        for_forwarded = table_for(f"forwarded {version}", DEPARTURE_TABLES)
         for rule, networks, metric in (
             (Rule(RULE_PRIORITY, for_all, any_source(version)), lasting, _LASTING_METRIC),
-            (forwarded_rule(for_forwarded, version), expiring, _EXPIRING_METRIC),
+            (_rule_for_forwarded(version), expiring, _EXPIRING_METRIC),
         ):
             if routes := [
                 TableRoute(rule.table, it, metric=metric) for it in networks if it.version == version
@@ -64,6 +65,10 @@ async def guard_former_clients(
 
 def _table_for(sources: Sequence[Network], *, is_reached_locally: bool) -> int:
     return table_for(f"{' '.join(map(str, sources))} {is_reached_locally}", DEPARTURE_TABLES)
+
+
+def _rule_for_forwarded(version: int) -> Rule:
+    return forwarded_rule(table_for(f"forwarded {version}", DEPARTURE_TABLES), version)
 
 
 class DepartureRoutes:
@@ -132,10 +137,16 @@ class DepartureRoutes:
         added = [
             TableRoute(table, each, metric=metric, source=source) for each, source in destinations.items()
         ]
+        forwarded = _rule_for_forwarded(version)
+        local = list(map(prefix_of, sources))
+        sites = [each for each in destinations if is_guarded_from_all_forwarded(prefix_of(each), *local)]
+        added += (TableRoute(forwarded.table, each, metric=metric) for each in sites)
         await self._tables.add_routes(added)
         for route in added:
             self._routes.setdefault(route.destination, {})[route] = time.monotonic()
         await self._tables.set_rules(table, version, rules)
+        if sites:
+            await self._tables.set_rules(forwarded.table, version, [forwarded])
 
     async def end(self, destinations: Iterable[Destination]) -> None:
         """Delete the guards of destinations that are served here again. Raises KernelError."""

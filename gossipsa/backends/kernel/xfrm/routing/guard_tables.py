@@ -17,6 +17,7 @@ from contextlib import suppress
 
 import trio
 
+from gossipsa.backends.kernel.prefix import Prefix
 from gossipsa.backends.kernel.repair import Repaired
 from gossipsa.backends.kernel.xfrm.pacing import paced
 from gossipsa.backends.netlink.links import encode_device
@@ -52,6 +53,15 @@ def table_for(name: str, tables: range) -> int:
 def forwarded_rule(table: int, version: int) -> Rule:
     """Return the rule that leads all packets to a table, except the host's own."""
     return Rule(RULE_PRIORITY, table, any_source(version), is_local=True, is_inverted=True)
+
+
+def is_guarded_from_all_forwarded(site: Prefix, *sources: Prefix) -> bool:
+    """True if a site's guard must also stop forwarded packets whose source is outside its local selectors.
+
+    Source NAT follows the route lookup, and may give any packet a source that the tunnel carries. But a
+    site's network that overlaps its local selectors has destinations on this side of the tunnel too.
+    """
+    return not any(map(site.overlaps, sources))
 
 
 def has_device() -> bool:

@@ -10,7 +10,9 @@ from ipaddress import IPv4Address, ip_network
 
 import pytest
 
+from gossipsa.backends.guards.traffic import Match
 from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock
+from gossipsa.backends.kernel.prefix import prefix_of
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel, XfrmSettings, open_xfrm_kernel
 from gossipsa.backends.kernel.xfrm.routing.guard_tables import DEVICE
 from gossipsa.backends.kernel.xfrm.spd.departures import GUARDED_S
@@ -135,6 +137,34 @@ async def test_own_traffic_to_a_departed_site_stays_off_the_default_route(real_p
         assert device_to(SITE[1]) == device_to(SITE[1], "192.168.7.1") == DEVICE
         # The tunnel never carried this.
         assert device_to(SITE[1], GATEWAY) == "under-test"
+
+
+async def guard_departed_site(kernel, site):
+    await kernel.guard_departing([ClientRoute(site, CLIENT, sources=(INSIDE,))])
+
+
+async def guard_absent_site(kernel, site):
+    await kernel.absence_guards.replace({Match(prefix_of(INSIDE), prefix_of(site)): CLIENT}, set())
+
+
+@pytest.mark.parametrize("guard", [guard_departed_site, guard_absent_site])
+async def test_a_site_is_guarded_from_sources_that_nat_may_put_into_its_tunnel(real_policy_rig, guard):
+    kernel, before = real_policy_rig.kernel, run("ip rule")
+    assert FORWARDED_SOURCE not in INSIDE
+    await guard(kernel, SITE)
+    assert not forwards(SITE[1])
+    with having("route", f"{SITE} via {CLIENT} proto bgp"):
+        assert forwards(SITE[1])
+    await kernel.end_departures([SITE])
+    await kernel.absence_guards.replace({}, set())
+    assert forwards(SITE[1])
+    assert run("ip rule") == before
+
+
+@pytest.mark.parametrize("guard", [guard_departed_site, guard_absent_site])
+async def test_a_site_around_the_inner_network_leaves_that_network_reachable(real_policy_rig, guard):
+    await guard(real_policy_rig.kernel, INSIDE.supernet(8))
+    assert forwards(INSIDE[9])
 
 
 async def test_route_to_a_site_selects_a_source_address_inside_the_tunnel(real_policy_rig: XfrmRig) -> None:
