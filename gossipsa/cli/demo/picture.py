@@ -89,6 +89,7 @@ def draw_picture(
     legend: Legend,
     packet_interval_ns: int,
     pair: Sequence[AddressMove] = (),
+    warning: str = "",
 ) -> None:
     """Write the picture in the format of the file's suffix. All formats but `.svg` need matplotlib.
 
@@ -100,13 +101,15 @@ def draw_picture(
     interval = f"{packet_interval_ns / 1e6:.0f} ms"
     picture.heading("gossipsa demo", size=22)
     picture.note(_SIMULATED)
+    if warning:
+        picture.note(warning)
     picture.note(
         f"Each client sends a packet every {interval}. A gap runs from one reply to the next, "
         f"so it includes up to {interval} before the fault."
     )
     if pair:
         picture.heading("A pair with a service address (recommended)", size=18)
-        picture.note("The address moves together with its clients' SAs, so any IKEv2 client stays connected.")
+        picture.note("The address moves together with its clients' SAs, so they need not follow a redirect.")
         picture.address_moves(pair, interval_ns=packet_interval_ns)
     picture.heading("A mesh without a shared address, for clients that follow a MOBIKE redirect", size=18)
     picture.note(title)

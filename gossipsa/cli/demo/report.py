@@ -8,6 +8,19 @@ from gossipsa.plain_text import plural
 
 _FAILURES_SHOWN = 3
 """The limit applies to each kind of failed check."""
+_DELAY_MAX_NS = 200_000_000
+"""A longer delay of undisturbed traffic distorts an outage of under a second."""
+
+
+def slowness_of(verdict: Verdict, *, packet_interval_ns: int) -> str:
+    """A remark if the machine delayed even the clients that nothing happened to; otherwise empty."""
+    gaps = spread(verdict.undisturbed)
+    if gaps is None or gaps.median_ns <= packet_interval_ns + _DELAY_MAX_NS:
+        return ""
+    return (
+        f"This machine was too slow for these figures: even the other clients waited "
+        f"{gaps.median_ns / 1e9:.1f} s. Stop other work, or use fewer --clients."
+    )
 
 
 def summary_of(verdict: Verdict, *, killed: str) -> str:

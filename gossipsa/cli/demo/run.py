@@ -29,7 +29,7 @@ from gossipsa.cli.demo.happenings import EventFiles
 from gossipsa.cli.demo.interruption import run_interruptibly
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_new_mesh
 from gossipsa.cli.demo.picture import AddressMove, draw_picture
-from gossipsa.cli.demo.report import report, summary_of
+from gossipsa.cli.demo.report import report, slowness_of, summary_of
 from gossipsa.cli.demo.stage import Stage
 from gossipsa.cli.demo.terminal import Terminal
 from gossipsa.cli.demo.timeline import client_timeline, reported_timeline
@@ -162,6 +162,9 @@ def _conclude(
         *client_timeline(observations, run),
     )
     terminal.print("\n" + report(verdict, timeline=timeline, killed=killed))
+    interval_ns = round(_NS_PER_S / options.packets_a_second)
+    if slowness := slowness_of(verdict, packet_interval_ns=interval_ns):
+        terminal.say(slowness)
     if options.picture is None:
         return verdict
     try:
@@ -172,7 +175,8 @@ def _conclude(
             run=run,
             timeline=timeline,
             legend=stage.legend,
-            packet_interval_ns=round(_NS_PER_S / options.packets_a_second),
+            packet_interval_ns=interval_ns,
+            warning=slowness,
             pair=pair,
         )
     except OSError as error:

@@ -1,11 +1,12 @@
 """What is printed at the end, and what the screen shows meanwhile."""
 
+from dataclasses import replace
 from io import StringIO
 
 from rich.console import Console, RenderableType
 
 from gossipsa.cli.demo.analysis import Failure, FailureKind, Silence, Verdict
-from gossipsa.cli.demo.report import report, summary_of
+from gossipsa.cli.demo.report import report, slowness_of, summary_of
 from gossipsa.cli.demo.screen import ClientCell, GatewayRow, ScreenState, render
 from gossipsa.cli.demo.timeline import TimelineEntry
 
@@ -38,6 +39,13 @@ def test_a_good_run_is_reported_with_its_silences() -> None:
         summary_of(verdict(), killed="alpha")
         == "3 clients of alpha failed over without reconnecting. Longest gap in traffic: 0.90 s."
     )
+
+
+def test_delays_of_undisturbed_clients_are_blamed_on_the_machine():
+    slow = replace(verdict(), undisturbed=(Silence(client="b", begins_at_ns=0, ends_at_ns=900 * MS),))
+    assert "too slow for these figures" in slowness_of(slow, packet_interval_ns=100 * MS)
+    assert not slowness_of(slow, packet_interval_ns=1000 * MS)
+    assert not slowness_of(verdict(), packet_interval_ns=100 * MS)
 
 
 def test_a_bad_run_says_who_and_what() -> None:
