@@ -79,7 +79,7 @@ def run_once(
         scenario,
         system=systems.own(),
         results=kept,
-        timeout_s=_TIMEOUT_S,
+        timeout_s=_TIMEOUT_S + clients / 10,
         environment={
             CLIENTS_VARIABLE: str(clients),
             MEMORY_VARIABLE: f"{1536 + clients // 4}M",
