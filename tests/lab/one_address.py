@@ -32,6 +32,8 @@ from tests.lab.vici_client import ViciError
 from tests.lab.waiting import wait_until
 
 PUBLIC = "198.51.100.100"
+STRANGER = "10.0.8.2"
+"""The provider's own address, which floods come from."""
 CLIENTS = 9
 SERVICE = {name: topology.GATEWAY[name].service(4) for name in "abc"}
 TABLE = "ip gossipsa-steering"
@@ -113,7 +115,7 @@ class Client:
         return statuses(self.charon).get(self.name)
 
     def logins(self):
-        return self.charon.log.read_text().count("authentication of 'gw")
+        return self.charon.log.read_text().count(" established between ")
 
 
 class Pinger:
@@ -187,7 +189,7 @@ class OneAddress:
             topology._prepare_namespace("isp")
             topology._set("isp", {"ipv4/ip_forward": 1})
             ip("", ["link add wan netns isp type veth peer name to-isp netns router"])
-            ip("isp", ["address add 10.0.8.2/24 dev wan", "link set wan up"])
+            ip("isp", [f"address add {STRANGER}/24 dev wan", "link set wan up"])
             ip("isp", [f"route add {PUBLIC if self._is_public else '10.0.9.100/30'} via 10.0.8.1"])
             ip("router", ["address add 10.0.8.1/24 dev to-isp", "link set to-isp up"])
             ip("router", [f"route add {each} via 10.0.8.2" for each in ("10.1.0.0/16", "203.0.0.0/16")])
@@ -248,7 +250,7 @@ class OneAddress:
     def findings(self):
         os.kill(self.pinger.pid, signal.SIGKILL)
         packets = self._capture.stop()
-        sources = {each.source for each in (*packets.esp, *packets.ike)}
+        sources = {each.source for each in (*packets.esp, *packets.ike)} - {STRANGER}
         return {
             "steps": self.steps,
             "pools": self._pools,

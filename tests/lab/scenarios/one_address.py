@@ -15,7 +15,7 @@ from tests.lab import topology
 from tests.lab.client_kind import Authentication, ClientKind
 from tests.lab.laboratory import Laboratory
 from tests.lab.namespaces import socket_in
-from tests.lab.one_address import CLIENTS, PUBLIC, SERVICE, TABLE, OneAddress, shell
+from tests.lab.one_address import CLIENTS, PUBLIC, SERVICE, STRANGER, TABLE, OneAddress, shell
 from tests.lab.strongswan import CHILD
 
 _FLOOD_S, _FLOOD_A_SECOND = 3, 5_000
@@ -115,7 +115,7 @@ def one_address_control(results: Path) -> dict[str, Any]:
 
 def _flood(mesh):
     """Send unknown SPIs to the public address, and return how many copies each gateway has sent a second."""
-    counter = "OUTPUT -p udp -s 10.0.8.2 -j ACCEPT"
+    counter = f"OUTPUT -p udp -s {STRANGER} -j ACCEPT"
     for name in SERVICE:
         shell(name, f"iptables-legacy -I {counter}")
     senders = [socket_in("isp", lambda: socket.socket(socket.AF_INET, socket.SOCK_DGRAM)) for _ in range(50)]
