@@ -98,6 +98,10 @@ class IkeDaemon(Protocol):
     async def check_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
         """Check whether the daemon's current configuration accepts these clients. Changes nothing."""
 
+    async def notice_reload(self) -> None:
+        """Report `CapabilitiesChanged` now if the daemon's configuration has changed."""
+        return
+
     async def import_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]: ...
 
     async def activate_clients(self, clients: Sequence[ActivateIkeSa]) -> tuple[Answer, ...]: ...

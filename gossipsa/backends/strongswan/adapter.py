@@ -229,6 +229,11 @@ class Charon:
                 answers.append(error)
         return tuple(answers)
 
+    async def notice_reload(self) -> None:
+        """Look for a change of charon's connections now. charon's absence is reported elsewhere."""
+        with suppress(IkeDaemonError):
+            await self._follower.look_at_configuration(self._follower.session)
+
     def connections(self) -> Connections:
         """Return charon's connections at the last listing; none while charon is down."""
         return self._follower.session.connections or {} if self._follower.is_up else {}

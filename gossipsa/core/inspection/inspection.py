@@ -144,6 +144,11 @@ class Inspection:
         """True once it is known which clients the previous instance left on this host."""
         return self._clients.has_settled
 
+    @property
+    def is_rechecking_copies(self) -> bool:
+        """True until the copies have been checked against the latest configuration."""
+        return self._clients.fitness.is_rechecking
+
     def watch_final_release(self) -> Callable[[], bool]:
         """Return a test of whether the next final `StopDrainRequested` has released all silent clients."""
         clients, before = self._clients, self._clients.final_releases

@@ -39,6 +39,7 @@ _LONG_PATIENCE_S = 20.0
 """The timeout for that, and for a rehearsal, which examines every client."""
 _PATIENCE_S = 2.0
 """The timeout for answers, many times what a live gateway needs."""
+_RECHECK_POLL_S = 0.1
 _LOOKED_AT_AT_ONCE = 64
 """Items examined between two checkpoints; about 1 ms of work."""
 _REHEARSAL_INTERVAL_S = 5.0
@@ -84,6 +85,7 @@ class MeshQuestions:
         report: takes events about invalid answers and failed requests.
         knows_all_clients: False while the IKE daemon has clients that it has not reported.
         recent: returns an examination of at most the given age, for another daemon; None if there is none.
+        notice_reload: looks for a change of the IKE daemon's configuration.
         note: is given the topic and the answers of each query to the mesh.
         judge_stop: adds the verdict on the standbys to the core's prediction of a stop.
     """
@@ -98,10 +100,12 @@ class MeshQuestions:
         report: Callable[[Report], None] = log_failure,
         knows_all_clients: Callable[[], bool],
         recent: Callable[[float], Awaitable[Examination | None]] | None = None,
+        notice_reload: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint,
         note: Callable[[str, Mapping[str, Any]], Awaitable[None]] | None = None,
         judge_stop: Callable[[StopCost, GatewayStatus], StopCost] = lambda stop, _: stop,
     ) -> None:
         self._recent = recent
+        self._notice_reload = notice_reload
         self._note = note
         self._judge_stop = judge_stop
         self._knows_all_clients = knows_all_clients
@@ -184,7 +188,10 @@ class MeshQuestions:
                 clients = await _collect(known, most=FOUND_MAX)
                 return sessions_among(clients, question.subject, self._inspection, is_complete=is_complete)
             case "doctor" if question.subject == _FRESH and self._recent is not None:
-                return await self._recent(0)
+                await self._notice_reload()
+                examination = await self._recent(0)
+                await self._await_rechecks()
+                return examination
             case "doctor" if question.since and self._recent is not None:
                 return await self._recent(question.since) or {"error": "gossipsa has just started"}
             case "doctor" if self._examine is not None:
@@ -201,6 +208,12 @@ class MeshQuestions:
                 return TakeoversAnswer(takeovers=self._inspection.takeovers(now_ns=now_ns))
             case _:
                 return {"error": f"this version of gossipsa does not support the query {question.topic}"}
+
+    async def _await_rechecks(self) -> None:
+        """Let the owner get the verdicts on its copies first. It counts a late answer as a fault."""
+        with trio.move_on_after(_LONG_PATIENCE_S):
+            while self._inspection.is_rechecking_copies:  # noqa: ASYNC110 - the core has no event
+                await trio.sleep(_RECHECK_POLL_S)
 
     async def move(self, client: ClientId) -> None:
         """Start a switchover of one of this gateway's clients to its first standby."""

@@ -1,5 +1,6 @@
 """Clients that not every gateway can take: what status says of them is what happens when theirs dies."""
 
+import json
 import time
 from pathlib import Path
 from typing import Any
@@ -44,6 +45,7 @@ def movability(results: Path) -> dict[str, Any]:
             charon = lab.gateways[gateway.name]
             _configure(charon, _gateway_configuration(gateway, new_name=True))
             charon.load_all()
+        stop = lab.nodes[_OWNER].command("status", "--safe-to-stop", "--json", timeout_s=60).stdout
         _wait_for_movable(lab, {"plain", "child-b", "absent-b", "everywhere"})
         # News of clients that belong together are gathered for a moment.
         wait_until(
@@ -70,6 +72,7 @@ def movability(results: Path) -> dict[str, Any]:
         return {
             "at_first": at_first,
             "before": before,
+            "at_risk_right_after_the_reload": json.loads(stop)["at_risk"],
             "serving": serving,
             "silence_s": {
                 name: logs[address].silence_s(cut_ns, end_ns) for name, address in addresses.items()

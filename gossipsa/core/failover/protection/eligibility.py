@@ -134,6 +134,11 @@ class Eligibility(FailoverComponent):
         """False for a copy of which it is not known whether we could take its client over."""
         return client not in self._unchecked
 
+    @property
+    def is_rechecking(self) -> bool:
+        """True while some verdicts may rest on capabilities that have changed."""
+        return bool(self._to_recheck or self._being_checked) and not self._ike_daemon.is_stopped
+
     def ike_daemon_changed(self) -> None:
         """Check all copies again. Without an IKE daemon, they count as unchecked."""
         if self._ike_daemon.is_running:
