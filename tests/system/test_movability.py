@@ -51,7 +51,7 @@ def test_reasons_name_gateways_and_what_is_missing(findings: Findings) -> None:
 def test_renaming_a_connection_everywhere_is_noticed_while_its_client_lives(findings: Findings) -> None:
     assert findings["at_first"]["renamed"]["movable"]
     assert not findings["before"]["renamed"]["movable"]
-    assert findings["at_risk_right_after_the_reload"].get(IneligibleReason.NO_CONNECTION) == 1
+    assert findings["lost_right_after_the_reload"].get(IneligibleReason.NO_CONNECTION) == 1
 
 
 def test_the_operator_is_told_in_few_words(findings: Findings) -> None:

@@ -72,7 +72,7 @@ def movability(results: Path) -> dict[str, Any]:
         return {
             "at_first": at_first,
             "before": before,
-            "at_risk_right_after_the_reload": json.loads(stop)["at_risk"],
+            "lost_right_after_the_reload": json.loads(stop)["lost"],
             "serving": serving,
             "silence_s": {
                 name: logs[address].silence_s(cut_ns, end_ns) for name, address in addresses.items()
