@@ -7,6 +7,7 @@ does not.
 """
 
 import errno
+import logging
 import struct
 import time
 from pathlib import Path
@@ -27,13 +28,13 @@ from gossipsa.backends.kernel.xfrm.codec.uapi import (
 from gossipsa.backends.netlink.framing import HEADER, NETLINK_XFRM, NLM_F_REPLACE, NetlinkFormatError
 from gossipsa.backends.netlink.sockets import NetlinkSocket
 
+logger = logging.getLogger(__name__)
+
 _TIMER_TENTHS, _PACKETS = 8, 1 << 20
 DELAY_MAX_S = 0.9
 """The longest time from an event to the next, if the SA carries a packet meanwhile. Timers are coarse."""
-_SYSCTLS = {
-    Path("/proc/sys/net/core/xfrm_aevent_etime"): _TIMER_TENTHS,
-    Path("/proc/sys/net/core/xfrm_aevent_rseqth"): _PACKETS,
-}
+_TIMER = Path("/proc/sys/net/core/xfrm_aevent_etime")
+_SYSCTLS = {_TIMER: _TIMER_TENTHS, _TIMER.with_name("xfrm_aevent_rseqth"): _PACKETS}
 _CLOCK_MONOTONIC_COARSE = 6
 _WITH_ID = frozenset(map(int, (XfrmMessageType.NEWAE, XfrmMessageType.DELSA)))
 _WITH_SA = frozenset(map(int, (XfrmMessageType.NEWSA, XfrmMessageType.UPDSA, XfrmMessageType.EXPIRE)))
@@ -48,11 +49,18 @@ def has_default_thresholds() -> bool:
         return False
 
 
-def set_default_thresholds() -> None:
-    """Raises OSError, for example in a container whose `/proc/sys` is read-only."""
+def set_default_thresholds() -> float:
+    """Return how long an existing SA may stay silent, because a new threshold leaves its running timer alone.
+
+    Raises:
+        OSError: for example in a container whose `/proc/sys` is read-only.
+    """
+    found = {path: int(path.read_bytes()) for path in _SYSCTLS}
     for path, value in _SYSCTLS.items():
-        if int(path.read_bytes()) != value:
+        if found[path] != value:
             path.write_text(str(value))
+            logger.info("changed the sysctl net.core.%s from %d to %d", path.name, found[path], value)
+    return DELAY_MAX_S * max(1, found[_TIMER] / _TIMER_TENTHS)
 
 
 def encode_thresholds(record: SaRecord) -> bytearray:

@@ -69,13 +69,14 @@ class SaFollower:
     async def subscribe(self) -> None:
         """Set the thresholds of future SAs, then those of existing SAs, and only then ask for events."""
         self.close()
+        silent_s = 0.0
         try:
-            sa_events.set_default_thresholds()
+            silent_s = sa_events.set_default_thresholds()
             await self._associations.change_all(sa_events.encode_thresholds)
             self._events = sa_events.SaEvents(buffer_bytes=self._buffer_bytes)
         except (OSError, KernelError) as error:
             logger.warning("cannot follow the kernel's SA events, so each reading lists all SAs: %s", error)
-        self._recent = [(trio.current_time() + sa_events.DELAY_MAX_S, None)]
+        self._recent.append((trio.current_time() + silent_s, None))
         self._must_dump = True
 
     def close(self) -> None:

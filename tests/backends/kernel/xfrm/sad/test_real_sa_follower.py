@@ -29,7 +29,7 @@ class Readings:
 
     async def begin(self):
         await self.follower.subscribe()
-        await self.read(after_s=1)
+        await self.read(after_s=1.2)
 
     async def read(self, after_s=0.0):
         """Check that the table equals a dump. Return how many SAs were fetched, or None for a dump."""
@@ -225,3 +225,15 @@ async def test_more_sas_than_one_system_call_receives(readings):
     assert await readings.read(1) == 300
     await readings.follower.audit()
     assert await readings.read(1) == 0
+
+
+async def test_an_sa_from_the_time_of_a_longer_timer_stays_fresh(readings):
+    await readings.begin()
+    TIMER.write_text("50")
+    inner, _ = tunnel()
+    await readings.read()
+    assert TIMER.read_text() == "8\n"
+    for _ in range(6):
+        send(inner)
+        await readings.read(after_s=1.2)
+    assert await readings.read() is not None
