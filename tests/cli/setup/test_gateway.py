@@ -79,7 +79,9 @@ def run(gateway, arguments, *, status=EXIT_FAILED):
 
 
 def files(gateway):
-    return {each: each.read_bytes() for each in gateway.directory.rglob("*") if each.is_file()}
+    """All but charon's log, which grows whenever the kernel reports a change."""
+    found = (each for each in gateway.directory.rglob("*") if each.is_file() and each.name != "charon.log")
+    return {each: each.read_bytes() for each in found}
 
 
 def become_second_host(gateway, printed):
