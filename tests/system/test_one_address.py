@@ -98,8 +98,7 @@ def test_rules_are_restored(run_scenario, title):
 def test_ten_partitions_lose_no_session_and_drain_no_gateway(run_scenario):
     steps = run(run_scenario, "one_address_partitions")["steps"]
     for title, step in steps.items():
-        # The filter that isolates a gateway also fails its check, which must not drain it.
-        assert all(f"{name}:track-held-back" in step["events"] for name in step["drained"]), title
+        assert not step["drained"], title
         assert not title.startswith("failback") or (step["holders"], step["outage_s"] < 1) == (HOME, True), (
             title
         )
