@@ -5,7 +5,7 @@ import io
 import os
 import time
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, closing
 from pathlib import Path
 from typing import Any
 
@@ -46,6 +46,7 @@ class Host:
         self._stop = trio.Event()
         self._ended = trio.Event()
         self.events = io.StringIO()
+        """Complete only after the daemon has ended, because a thread writes it."""
 
     async def start(self) -> None:
         self._running, self._stop, self._ended = trio.CancelScope(), trio.Event(), trio.Event()
@@ -57,7 +58,7 @@ class Host:
         lines = LineWriter(counts=counts)
         log = EventLog(configuration.log, own=self.files.name, lines=lines, stream=self.events)
         ike = open_ike_daemon(configuration, self._kernel, {})
-        with self._running:
+        with closing(log), closing(lines), self._running:
             async with open_service(
                 configuration,
                 keyring=configuration.keyring(unix_s=int(time.time())),
@@ -68,8 +69,6 @@ class Host:
             ) as service:
                 self.reload = service.reload
                 await service.run(self._stop, task_status=task_status)
-        lines.close()
-        log.close()
         self._ended.set()
 
     async def kill(self) -> None:
