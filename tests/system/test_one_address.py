@@ -95,6 +95,28 @@ def test_rules_are_restored(run_scenario, title):
     assert any("deleted or changed the rules" in each for each in step["result"])
 
 
+@pytest.mark.parametrize(
+    ("title", "cause"), [("typo", "the public address 198.51.100.10 "), ("missing", "no public address")]
+)
+def test_a_gateway_with_another_setting_drains_and_cuts_nobody_off(run_scenario, title, cause):
+    steps = run(run_scenario, "one_address_settings")["steps"]
+    assert (steps[title]["drained"], "b" in steps[title]["holders"]) == (["b"], False)
+    assert any(f"this gateway has {cause}" in each for each in steps[title]["result"])
+    assert steps[f"{title}: rekey"]["result"] == CLIENTS
+    assert steps[f"{title}: failback"]["holders"] == HOME
+    assert max(each["outage_s"] for each in steps.values()) < 1
+
+
+def test_the_feature_is_off_after_the_last_restart_and_on_with_the_majority(run_scenario):
+    found = run(run_scenario, "one_address_settings")
+    assert found["steps"]["off on two"]["result"] == HOME
+    assert found["steps"]["off on two"]["holders"] == ["c"] * 3
+    assert found["off"][0] == found["on at one"][0] == []
+    assert "steering" not in str(found["off"][1])
+    assert found["on"][0] == HOME
+    assert ["public address" in str(found[each][1]) for each in ("on at one", "on")] == [True, False]
+
+
 def test_ten_partitions_lose_no_session_and_drain_no_gateway(run_scenario):
     steps = run(run_scenario, "one_address_partitions")["steps"]
     for title, step in steps.items():

@@ -20,6 +20,8 @@ COMPLETE = "complete"
 """The set of the service addresses whose SPIs are all listed. Only copies for them are limited."""
 PASSED, PASSED_S = "passed", 1
 """The set of the SPIs of the probes that have reached the end of their path, and how long it keeps them."""
+USED = "used"
+"""The set of the public addresses for which a login has arrived."""
 COPIES_A_SECOND_MAX = 1_000
 """For each of three kinds of packets, so that a flood of one kind does not displace the others."""
 _ADDRESS_PROBE_BYTES = 11
@@ -61,6 +63,7 @@ def rules_text(steering: Steering, neighbours: Collection[IpNetwork]) -> str:
     """
     lines = [
         f"set {COMPLETE} {{ type ipv4_addr; flags timeout; }}",
+        f"set {USED} {{ type ipv4_addr; flags dynamic; size 256; }}",
         f"set {PASSED} {{ typeof @th,64,32; flags dynamic, timeout; timeout {PASSED_S}s; size 256; }}",
     ]
     for name, key in steering.sentinels.items():
@@ -136,7 +139,7 @@ def _inbound(steering: Steering) -> _Chains:
             "goto everyone",
         ],
     )
-    yield "by-source", [_by_source("to", addresses)]
+    yield "by-source", [f"add @{USED} {{ ip daddr }}", _by_source("to", addresses)]
     for each in addresses:
         # A gateway that only forwards a packet must not apply its NAT rules to it.
         yield f"to-{each}", [f"ip daddr set {each} fib daddr type != local notrack"]

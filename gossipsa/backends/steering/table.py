@@ -14,6 +14,7 @@ from gossipsa.backends.steering.rules import (
     GUARD,
     PASSED,
     TABLE,
+    USED,
     Steering,
     guard_messages,
     rules_text,
@@ -67,6 +68,10 @@ class SteeringTable:
         elements = [nft.element(each.packed, _COMPLETE_NS) for each in complete]
         return await trio.to_thread.run_sync(self._renew, TABLE.add(COMPLETE, elements) if elements else b"")
 
+    async def has_logins(self) -> bool:
+        """Return True if the rules have steered a login for this public address, even before `load`."""
+        return self._steering.public.packed in await trio.to_thread.run_sync(nft.list_keys, TABLE, USED)
+
     def _take_over(self) -> None:
         self._guard.commit(guard_messages(self._steering))
         self._connection.commit(self._version.reset())
@@ -100,8 +105,15 @@ class SteeringTable:
         return set(map(int.from_bytes, nft.list_keys(TABLE, PASSED)))
 
 
+def has_steering() -> bool:
+    """Return True if the kernel has nftables and the table. Blocks."""
+    with suppress(KernelError):
+        return bool(nft.list_rules(TABLE))
+    return False
+
+
 def remove_steering() -> None:
-    """Delete the table, if the kernel has nftables and the table. Blocks."""
-    with suppress(KernelError), closing(nft.Connection(TABLE)) as connection:
-        if nft.list_rules(TABLE):
+    """Delete the table, if there is one. Blocks."""
+    if has_steering():
+        with suppress(KernelError), closing(nft.Connection(TABLE)) as connection:
             connection.commit(TABLE.delete())

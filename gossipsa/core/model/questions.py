@@ -30,7 +30,8 @@ class AskGateway(Value, frozen=True, tag=80):
     `inventory` asks for a description of charon's configuration, as in `daemon/features/drift/task.py`, and
     `leases` for the receiver's share of a pool, as in `daemon/features/leases/exchange.py`.
     `faults` is a notice that the sender's answers to `doctor` or `status` have changed.
-    `steering` is a notice with digests of the sender's SPIs, as in `daemon/features/steering/task.py`."""
+    `steering` is a notice with digests of the sender's SPIs, as in `daemon/features/steering/task.py`, and
+    `public-address` one with its setting, as in `daemon/features/steering/votes.py`."""
     subject: Annotated[str, Meta(max_length=512)] = ""
     """For `explain` and `sessions`: a client's name or address. For `rehearse`: a gateway's name.
     For `give-back`: a client ID

@@ -113,6 +113,16 @@ async def test_other_packets_go_to_every_address_once(gateway, data):
     assert gateway.arrive(udp(data)) == dict.fromkeys(ALL, 1)
 
 
+async def test_only_a_login_marks_the_public_address_as_used(gateway):
+    gateway.arrive(udp(SPI + bytes(40)), udp(ike(37)))
+    assert not await gateway.table.has_logins()
+    gateway.arrive(udp(ike(34)[4:], port=500))
+    await gateway.table.load(LAN)
+    assert await gateway.table.has_logins()
+    with closing(SteeringTable(Steering(PUBLIC + 1, ALL))) as other:
+        assert not await other.has_logins()
+
+
 async def test_a_handshake_stays_at_one_address_and_clients_spread(gateway):
     spread = Counter()
     for source in (CLIENT + each for each in range(90)):

@@ -179,16 +179,53 @@ def one_address_faults(results: Path) -> dict[str, Any]:
         return mesh.findings()
 
 
+def one_address_settings(results: Path) -> dict[str, Any]:
+    """An operator gives one gateway a wrong public address, then none, and then turns the feature off."""
+    with _mesh(results) as mesh:
+        nodes, line = mesh.lab.nodes, f'public = "{PUBLIC}"\n'
+        texts = {name: each.configuration.read_text() for name, each in nodes.items()}
+
+        def restart(name, setting, wait_s=12):
+            nodes[name].configuration.write_text(texts[name].replace(line, setting))
+            nodes[name].stop()
+            nodes[name].start()
+            time.sleep(wait_s)
+            return _causes(mesh, name)
+
+        def with_rules():
+            return [name for name in nodes if "steering" in shell(name, "nft list tables")]
+
+        for title, setting in (("typo", 'public = "198.51.100.10"\n'), ("missing", "")):
+            mesh.step(title, lambda setting=setting: restart("b", setting), 1)
+            mesh.step(f"{title}: rekey", mesh.rekey, 1)
+            mesh.step(f"{title}: repaired", lambda: restart("b", line, 20), 1)
+            mesh.step(f"{title}: failback", mesh.fail_back, 4)
+        mesh.step("off on two", lambda: (restart("a", ""), restart("b", ""), with_rules())[2], 1)
+        found = mesh.findings()
+        restart("c", "", 15)
+        found["off"] = [with_rules(), [each.status()["tracked"] for each in nodes.values()]]
+        restart("a", line)
+        found["on at one"] = [with_rules(), _causes(mesh)]
+        restart("b", line, 3)
+        restart("c", line, 20)
+        found["on"] = [with_rules(), _causes(mesh)]
+        return found
+
+
 def _partitions(mesh, count):
     hardware = {name: shell(name, "cat /sys/class/net/wan/address").strip() for name in SERVICE}
 
     def filter_between(name, action):
-        rule = f"iptables-legacy -t raw {action} PREROUTING -m mac --mac-source {{}} -j DROP"
-        # The mesh passes the router, and steered packets do not.
+        # The mesh passes the router. The switch drops the frames that go directly.
         (topology.part if action == "-A" else topology.join)(topology.GATEWAY[name])
-        for other in SERVICE.keys() - {name}:
-            shell(name, rule.format(hardware[other]))
-            shell(other, rule.format(hardware[name]))
+        pairs = [pair for other in SERVICE.keys() - {name} for pair in ((name, other), (other, name))]
+        rules = [
+            f"filter add dev {topology.towards(to)} egress u32 match ether src {hardware[by]} action drop"
+            for by, to in pairs
+        ]
+        change = "add" if action == "-A" else "delete"
+        ports = [f"qdisc {change} dev {topology.towards(each)} clsact" for each in SERVICE]
+        topology._batch("tc -n router", [*ports, *(rules if action == "-A" else ())])
 
     def next_hops():
         """The gateways to which the router and the server send, by service address."""

@@ -4,6 +4,7 @@ Failover knows nothing of it: clients stay at ordinary service addresses, so no 
 
 - `settings` derives the service addresses, and refuses what the design cannot serve.
 - `boot` loads the rules before the network starts.
+- `votes` and `agreement` keep a gateway with another setting from changing its rules, and drain it.
 - `spi_lists` follows the records, and says in which set each SPI belongs.
 - `forwarding_check` judges the probes, for health tracking.
 """

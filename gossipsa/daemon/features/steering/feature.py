@@ -11,7 +11,8 @@ from gossipsa.status import GatewayStatus
 lazy from gossipsa.daemon.config import Configuration
 lazy from gossipsa.daemon.doctor.charon_facts import CharonFacts
 lazy from gossipsa.daemon.features.steering.checks import check_steering
-lazy from gossipsa.daemon.features.steering.task import NoSteeringTask, SteeringTask
+lazy from gossipsa.daemon.features.steering.task import SteeringTask
+lazy from gossipsa.daemon.features.steering.votes import NoSteeringTask
 lazy from gossipsa.daemon.features.task import OpenTask
 
 
@@ -32,7 +33,7 @@ class SteeringFeature(Feature):
         if configuration.public_address is not None:
             return SteeringTask
         if configuration.xfrm is not None and configuration.gateway.addresses.has_any:
-            return lambda _: NoSteeringTask()
+            return NoSteeringTask
         return None
 
     def reasons(self, statuses: Sequence[GatewayStatus]) -> Iterable[Reason]:

@@ -56,10 +56,11 @@ class ForwardingCheck:
         elif lost:
             self.problem = f"copies of packets do not leave by {interface}; check the firewall's output rules"
 
-    def result(self, *, up_delay_s: float) -> TrackResult:
-        return TrackResult(
-            name=f"steering {self._steering.public}",
-            problem=self.problem,
-            down_delay_ns=round((_STARTING_S if self.problem == _NO_RESULT else _DOWN_S) * NS_PER_S),
-            up_delay_ns=round(up_delay_s * NS_PER_S),
-        )
+
+def track_result(name: str, problem: str, *, up_delay_s: float) -> TrackResult:
+    return TrackResult(
+        name=name,
+        problem=problem,
+        down_delay_ns=round((_STARTING_S if problem == _NO_RESULT else _DOWN_S) * NS_PER_S),
+        up_delay_ns=round(up_delay_s * NS_PER_S),
+    )

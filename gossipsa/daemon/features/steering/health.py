@@ -10,13 +10,13 @@ _RESTORED_S = 600
 
 
 def steering_reasons(statuses: Sequence[GatewayStatus]) -> Iterator[Reason]:
-    first = next((each for each in statuses if each.steering), None)
+    # A gateway that differs drains, if it knows of public addresses. It then harms nobody.
+    first = max(statuses, key=lambda each: (bool(each.steering), _holds(each, each)), default=None)
     if first is None or first.steering is None:
         return
     for status in statuses:
         steering, name = status.steering, status.name
-        may_hold = any(name in (each.holder, *each.takers) for each in first.addresses)
-        if _text(steering) != _text(first.steering) and (steering or may_hold):
+        if _text(steering) != _text(first.steering) and _holds(status, first):
             cause = f"has {_text(steering)}, but {first.name} has {_text(first.steering)}"
             remedy = (
                 "give all gateways the same `[addresses] public` and service addresses, and restart gossipsa"
@@ -30,6 +30,11 @@ def steering_reasons(statuses: Sequence[GatewayStatus]) -> Iterator[Reason]:
             cause = f"another program has deleted or changed the rules that steer {steering.public}"
             remedy = "gossipsa has restored them; make the firewall reload without `flush ruleset`"
             yield reason(Condition.CHECK_WARNING, Check.FIREWALL, name, cause, remedy)
+
+
+def _holds(status: GatewayStatus, viewer: GatewayStatus) -> bool:
+    steered = viewer.steering.addresses if viewer.steering else ()
+    return any(each.holder == status.name and each.address in steered for each in viewer.addresses)
 
 
 def _text(steering: SteeringStatus | None) -> str:

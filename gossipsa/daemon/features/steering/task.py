@@ -17,33 +17,27 @@ from gossipsa.backends.addresses.host import is_floating
 from gossipsa.backends.netlink.framing import NETLINK_ROUTE
 from gossipsa.backends.netlink.sockets import RequestSocket
 from gossipsa.backends.steering.probes import Probes
-from gossipsa.backends.steering.table import SteeringTable, remove_steering
+from gossipsa.backends.steering.table import SteeringTable
 from gossipsa.core.model.effects import HeardFromGateway, Report
 from gossipsa.core.model.inputs import SayToGateway, TrackResult, TrackResults
 from gossipsa.core.model.questions import AskGateway
 from gossipsa.core.model.record import ClientRecord
+from gossipsa.daemon.features.steering.agreement import Vote
 from gossipsa.daemon.features.steering.boot import steering_of
-from gossipsa.daemon.features.steering.forwarding_check import ForwardingCheck
+from gossipsa.daemon.features.steering.forwarding_check import ForwardingCheck, track_result
 from gossipsa.daemon.features.steering.spi_lists import AT_ONCE, SpiLists
+from gossipsa.daemon.features.steering.votes import ROUND_S, TOPIC, Votes
 from gossipsa.daemon.features.task import Daemon, Task, Topic
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId, IpAddress, IpNetwork
 from gossipsa.status import GatewayStatus, SteeringStatus
 
 _TOPIC = "steering"
-_ROUND_S = 0.5
 _PAUSE_S = 0.05
 """Lets changes gather. Meanwhile the packets of new SPIs are copied."""
 _AGREED_S = 2.0
 """Digests differ while a copy is in flight, so one agreement counts for this long."""
 _TIMEOUT_S = 5.0
-
-
-class NoSteeringTask(Task):
-    """Deletes the rules that remain after the setting has been removed."""
-
-    async def prepare(self, nursery: trio.Nursery) -> None:
-        await trio.to_thread.run_sync(remove_steering)
 
 
 class SteeringTask(Task):
@@ -68,12 +62,10 @@ class SteeringTask(Task):
         self._restored_s: float | None = None
         self._read_s = -math.inf
         self._told: TrackResult | None = None
-        self.topics[Topic(_TOPIC)] = self._hear
-
-    async def prepare(self, nursery: trio.Nursery) -> None:
-        # The first round tries again, and reports the error.
-        with suppress(KernelError):
-            await self._load((await self._survey())[2])
+        self._votes, self._has_logins, self._overruled = Votes(daemon), False, ""
+        self._is_accepted = False
+        """Until the other gateways' votes allow this setting, the kernel keeps the rules that it has."""
+        self.topics |= {Topic(_TOPIC): self._hear, TOPIC: self._votes.hear}
 
     async def start(self, nursery: trio.Nursery) -> None:
         self._records = dict.fromkeys(self._inspection.copied_clients())
@@ -105,13 +97,20 @@ class SteeringTask(Task):
             self._changed = trio.Event()
             await self._write()
             if trio.current_time() >= due_s:
-                due_s = trio.current_time() + _ROUND_S
+                due_s = trio.current_time() + ROUND_S
                 try:
-                    await self._round()
+                    await self._vote()
+                    if self._is_accepted:
+                        await self._round()
                 except (KernelError, OSError) as error:
                     self._check.problem = str(error)
                 await self._tell_result()
             await trio.sleep(_PAUSE_S)
+
+    async def _vote(self) -> None:
+        self._has_logins = self._has_logins or await self._table.has_logins()
+        self._overruled = await self._votes.cast(Vote(self._steering, self._has_logins))
+        self._is_accepted |= self._votes.is_complete and not self._overruled
 
     async def _write(self) -> None:
         for client in list(islice(self._records, AT_ONCE)):
@@ -208,7 +207,11 @@ class SteeringTask(Task):
         self._heard.update(heard.message.subject.split())
 
     async def _tell_result(self) -> None:
-        result = self._check.result(up_delay_s=self._daemon.configuration().track.up_delay_s)
+        result = track_result(
+            f"steering {self._steering.public}",
+            self._overruled or self._check.problem,
+            up_delay_s=self._daemon.configuration().track.up_delay_s,
+        )
         if result != self._told:
             self._told = result
             await self._daemon.track(_TOPIC, TrackResults(results=(result,)))

@@ -3,7 +3,7 @@ from ipaddress import IPv4Address
 import pytest
 
 from gossipsa.backends.steering.rules import Steering
-from gossipsa.daemon.features.steering.forwarding_check import ForwardingCheck
+from gossipsa.daemon.features.steering.forwarding_check import ForwardingCheck, track_result
 
 STEERING = Steering(IPv4Address("203.0.113.1"), (IPv4Address("192.0.2.101"), IPv4Address("192.0.2.102")))
 ALL, NONE = set(STEERING.probes), set()
@@ -28,9 +28,9 @@ def test_a_busy_daemon_finds_no_fault_in_probes_that_the_kernel_has_forgotten():
 
 
 def test_a_slow_start_does_not_drain_the_gateway():
-    starting = judged().result(up_delay_s=5)
+    starting, failing = (track_result("", it.problem, up_delay_s=5) for it in (judged(), judged((ALL, NONE))))
     assert starting.problem
-    assert starting.down_delay_ns > 20 * judged((ALL, NONE)).result(up_delay_s=5).down_delay_ns
+    assert starting.down_delay_ns > 20 * failing.down_delay_ns
 
 
 @pytest.mark.parametrize("is_alone", [False, True])
