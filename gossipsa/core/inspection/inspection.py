@@ -140,6 +140,11 @@ class Inspection:
         return self._clients.service_addresses.has_host_addresses
 
     @property
+    def has_joined(self) -> bool:
+        """True once another gateway has named all members of the mesh."""
+        return self._swim.joined
+
+    @property
     def has_settled(self) -> bool:
         """True once it is known which clients the previous instance left on this host."""
         return self._clients.has_settled

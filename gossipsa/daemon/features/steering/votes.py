@@ -23,8 +23,8 @@ from gossipsa.identifiers import GatewayName, IpAddress
 ROUND_S = 0.5
 TOPIC = Topic("public-address")
 _NONE = "-"
-_LISTENING_S = 3.0
-"""How long a new instance waits for gateways that do not vote, such as those without a public address."""
+_LISTENING_ROUNDS = 6
+"""How long a new instance waits for the mesh, and then for gateways that do not vote."""
 
 
 class Votes:
@@ -34,7 +34,7 @@ class Votes:
         self._daemon, self._inspection = daemon, daemon.inspection
         self._heard: dict[GatewayName, tuple[object, Vote]] = {}
         """Each vote, after the instance that has sent it."""
-        self._settled_s: float | None = None
+        self._has_joined, self._rounds = False, 0
         self.is_complete = False
         """True once the other gateways have had the time to vote."""
 
@@ -65,10 +65,10 @@ class Votes:
         return why_overruled(own, self._current()) if self.is_complete else ""
 
     def _note_progress(self, peers: Iterable[GatewayName]) -> None:
-        if self._inspection.has_settled and not self.is_complete:
-            self._settled_s = self._settled_s or trio.current_time()
-            has_waited = trio.current_time() - self._settled_s >= _LISTENING_S
-            self.is_complete = has_waited or self._current().keys() >= set(peers)
+        self._rounds = self._rounds + 1 if self._has_joined == self._inspection.has_joined else 0
+        self._has_joined = self._inspection.has_joined
+        have_all_voted = self._has_joined and self._current().keys() >= set(peers)
+        self.is_complete |= have_all_voted or self._rounds > _LISTENING_ROUNDS
 
     def _current(self) -> dict[GatewayName, Vote]:
         instance = self._inspection.instance
