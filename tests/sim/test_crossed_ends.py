@@ -257,3 +257,9 @@ def test_campaign_draws_each_way_and_leaves_the_other_entries_alone():
         assert drawn.healed_ms == faults.healed_ms
         ways.update(word for each in drawn.faults if each.kind in END_KINDS for word in str(each).split())
     assert ways >= {*END_KINDS, "gently", "force", "everywhere"}
+
+
+@pytest.mark.parametrize("restart", ["leave g3 +60", "kill g3 +600"])
+def test_termination_in_a_partition_holds_although_gossipsa_restarts_at_once(restart):
+    text = f"g3 c3; 6202 divide g2,c3,c2,c1|g1,g3 +3600; 6349 terminate c3 force everywhere; 6959 {restart}"
+    assert judge(parse_schedule(text), 1799456523)[0].fates["c3"] is Fate.TERMINATED

@@ -40,6 +40,10 @@ class EndTable:
         self._unsaved.append(end)
         return True
 
+    def bequeath(self, end: SessionEnd) -> None:
+        """Store an end that only the next instance is to apply."""
+        self._unsaved.append(end)
+
     def retract(self, end: SessionEnd) -> None:
         """Forget an end that the session has outlived."""
         self._remove(end)

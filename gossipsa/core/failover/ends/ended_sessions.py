@@ -175,6 +175,9 @@ class EndedSessions(FailoverComponent):
             self.order((client,), deleted.reason)
         else:
             self._deletions.watched[client] = deleted
+            if deleted.cause is Deletion.TERMINATED:
+                # A restart would end the watch, like a stall.
+                self._ends.bequeath(SessionEnd(client, EndKind.ORDERED, reason=deleted.reason))
 
     def _crossed(self, client: ClientId) -> bool:
         """Order the end of a session that may be alive just after a deliberate deletion, if any."""
