@@ -109,7 +109,9 @@ def arrange(gateway, situation):
 def test_end_is_stored_and_announced_as_far_as_it_is_certain(gateway, how, situation, kind):
     end = end_of(kind, arrange(gateway, situation).record, reason=REASONS[how])
     assert delete(gateway, how) == end
-    assert gateway.done(RememberEnds) == [RememberEnds(ends=(end,))]
+    order = SessionEnd(end.client, EndKind.ORDERED, reason=end.reason)
+    stored = (end, order) if how is Deletion.TERMINATED else (end,)
+    assert gateway.done(RememberEnds) == [RememberEnds(ends=stored)]
     assert gateway.sent(EndSessions) == dict.fromkeys(
         () if kind is DOUBTFUL else (SPARE, OWNER), EndSessions(ends=(end,))
     )
