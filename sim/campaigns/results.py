@@ -50,5 +50,7 @@ class CampaignSummary(Summary):
     """Of the runs that reached their end."""
     excused: int
     """The clients that a known cause has struck."""
+    lost: int | None = None
+    """The clients whose session is lost or unusable, whether or not they are excused."""
     causes: dict[str, int] = {}
     """By the name of each known cause: the number of runs in which it struck."""

@@ -177,6 +177,7 @@ def campaign(
             violations={each.seed: str(each.checker) for each in failed},
             clients=len(fates),
             excused=excused,
+            lost=sum(each.is_broken and each is not Fate.REVIVED for each in fates),
             causes={cause.name: struck[cause] for cause in Cause if struck[cause]},
         ).append_to(record)
     for result in failed[:shrunk_max]:

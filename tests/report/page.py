@@ -39,8 +39,8 @@ def _suites(suites: Iterable[SuiteSummary]) -> str:
 
 
 def _campaigns(campaigns: Iterable[CampaignSummary]) -> str:
-    rows = ((it.kind, it.seeds, len(it.violations), it.clients, it.excused) for it in campaigns)
-    return _table(("Campaign", "Runs", "Failed runs", "Clients", "Excused"), rows)
+    rows = ((it.kind, it.seeds, len(it.violations), it.clients, it.lost, it.excused) for it in campaigns)
+    return _table(("Campaign", "Runs", "Failed runs", "Clients", "Lost sessions", "Excused"), rows)
 
 
 def _histories(histories: Sequence[HistorySummary]) -> str:
