@@ -124,3 +124,8 @@ def test_ten_partitions_lose_no_session_and_drain_no_gateway(run_scenario):
         assert not title.startswith("failback") or (step["holders"], step["outage_s"] < 1) == (HOME, True), (
             title
         )
+
+
+def test_responses_that_reach_the_other_side_of_a_partition_lose_no_session(run_scenario):
+    steps = run(run_scenario, "one_address_split_router")["steps"]
+    assert all(step["outage_s"] < 1 for title, step in steps.items() if title.startswith("failback"))

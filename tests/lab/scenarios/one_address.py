@@ -212,7 +212,7 @@ def one_address_settings(results: Path) -> dict[str, Any]:
         return found
 
 
-def _partitions(mesh, count):
+def _partitions(mesh, count, *, is_split=False):
     hardware = {name: shell(name, "cat /sys/class/net/wan/address").strip() for name in SERVICE}
 
     def filter_between(name, action):
@@ -226,6 +226,12 @@ def _partitions(mesh, count):
         change = "add" if action == "-A" else "delete"
         ports = [f"qdisc {change} dev {topology.towards(each)} clsact" for each in SERVICE]
         topology._batch("tc -n router", [*ports, *(rules if action == "-A" else ())])
+        if is_split:
+            # The router misses the isolated gateway's announcement of its own address.
+            other = min(SERVICE.keys() - {name})
+            entry = f"{SERVICE[name]} dev {topology._LAN}"
+            change = f"replace {entry} lladdr {hardware[other]}" if action == "-A" else f"delete {entry}"
+            topology._ip("router", [f"neighbour {change}"])
 
     def next_hops():
         """The gateways to which the router and the server send, by service address."""
@@ -246,4 +252,11 @@ def one_address_partitions(results: Path) -> dict[str, Any]:
     """Ten times, one gateway and the other two do not reach each other. The router reaches all."""
     with _mesh(results) as mesh:
         _partitions(mesh, 10)
+        return mesh.findings()
+
+
+def one_address_split_router(results: Path) -> dict[str, Any]:
+    """In three partitions, the router keeps next hops on both sides, so responses reach the wrong one."""
+    with _mesh(results) as mesh:
+        _partitions(mesh, 3, is_split=True)
         return mesh.findings()
