@@ -226,12 +226,12 @@ def _partitions(mesh, count, *, is_split=False):
         change = "add" if action == "-A" else "delete"
         ports = [f"qdisc {change} dev {topology.towards(each)} clsact" for each in SERVICE]
         topology._batch("tc -n router", [*ports, *(rules if action == "-A" else ())])
-        if is_split:
-            # The router misses the isolated gateway's announcement of its own address.
-            other = min(SERVICE.keys() - {name})
+        if is_split and action == "-A":
+            # Both sides announce the isolated gateway's address during their takeovers.
             entry = f"{SERVICE[name]} dev {topology._LAN}"
-            change = f"replace {entry} lladdr {hardware[other]}" if action == "-A" else f"delete {entry}"
-            topology._ip("router", [f"neighbour {change}"])
+            for side in (name, min(SERVICE.keys() - {name})) * 35:
+                topology._ip("router", [f"neighbour replace {entry} lladdr {hardware[side]} nud stale"])
+                time.sleep(0.04)
 
     def next_hops():
         """The gateways to which the router and the server send, by service address."""
@@ -256,7 +256,7 @@ def one_address_partitions(results: Path) -> dict[str, Any]:
 
 
 def one_address_split_router(results: Path) -> dict[str, Any]:
-    """In three partitions, the router keeps next hops on both sides, so responses reach the wrong one."""
+    """In three partitions, a next hop keeps changing sides, so responses reach the wrong one."""
     with _mesh(results) as mesh:
         _partitions(mesh, 3, is_split=True)
         return mesh.findings()
