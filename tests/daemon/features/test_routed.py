@@ -21,6 +21,7 @@ from gossipsa.core.model.effects import AddressesProven
 from gossipsa.daemon.clients.upkeep import Upkeep
 from gossipsa.daemon.config import load_configuration
 from gossipsa.daemon.features.routed.checks import check_routing
+from gossipsa.daemon.features.routed.pool_guards import PoolGuards
 from gossipsa.daemon.features.routed.pool_routes import pools_in, wanted_routes
 from gossipsa.daemon.features.routed.task import RoutedTask
 from gossipsa.errors import KernelError
@@ -118,14 +119,14 @@ async def test_pools_stay_guarded_through_an_unreadable_file_and_a_refusal(tmp_p
         unrepaired_clients=lambda *_: {},
         absent_clients=lambda *_: frozenset(),
     )
-    task = RoutedTask(SimpleNamespace(kernel=Kernel(), report=reports.append, note_unrepaired=upkeep.note))
-    await task._follow_pools()
+    guards = PoolGuards(SimpleNamespace(kernel=Kernel(), report=reports.append, note_unrepaired=upkeep.note))
+    await guards.update()
     file.write_text("connections {")
     for unrepaired in (("pool guards: refused",), (), ()):
-        await task._follow_pools()
+        await guards.update()
         assert upkeep.unrepaired() == unrepaired
     file.write_text("")
-    await task._follow_pools()
+    await guards.update()
     assert (guarded, [each.event for each in reports]) == ([(POOL,), ()], ["guard-refused"])
 
 

@@ -7,32 +7,26 @@ import trio
 
 from gossipsa.backends.addresses.host import HostAddresses, is_floating
 from gossipsa.backends.addresses.route import DEVICE
-from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 from gossipsa.backends.netlink import changes
-from gossipsa.backends.strongswan.files.charon_configuration import read_charon_configuration
-from gossipsa.core.model.effects import AddressesProven, Report
+from gossipsa.core.model.effects import AddressesProven
 from gossipsa.core.model.inputs import RoutesTracked
 from gossipsa.daemon.clients.counters import Traffic
-from gossipsa.daemon.features.routed.pool_routes import Pools, pools_in, route_pools
+from gossipsa.daemon.features.routed.pool_guards import PoolGuards, Refusals
+from gossipsa.daemon.features.routed.pool_routes import route_pools
 from gossipsa.daemon.features.task import Daemon, Task
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
 
-_READ_S = 10.0
-"""How often charon's files are read."""
 _REPAIR_S = 1.0
 """How often the routes are checked without a change of the host's addresses."""
 _SILENT_S = 5.0
-_KINDS = {"guard-refused": "pool guards", "route-refused": "pool routes"}
 
 
 class RoutedTask(Task):
     def __init__(self, daemon: Daemon) -> None:
         super().__init__()
         self._daemon = daemon
-        self._pools: Pools = {}
-        self._problems: dict[str, str] = {}
-        self._guarded: Pools | None = None
+        self._guards, self._refusals = PoolGuards(daemon), Refusals(daemon, "route-refused", "pool routes")
         self._heard_s = -_SILENT_S
         self._tracked: RoutesTracked | None = None
         self._proven: frozenset[IpAddress] = frozenset()
@@ -69,27 +63,9 @@ class RoutedTask(Task):
         nursery.start_soon(self._run)
 
     async def _run(self) -> None:
-        await self._follow_pools()
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._follow_addresses)
-            while True:
-                await trio.sleep(_READ_S)
-                await self._follow_pools()
-
-    async def _follow_pools(self) -> None:
-        """Guard all pools: a gateway without a client's route would send its traffic out unencrypted."""
-        files = await trio.to_thread.run_sync(read_charon_configuration)
-        # A file that cannot be read just now may have the pools that are in use.
-        self._pools = {**(self._pools if files.unreadable else {}), **pools_in(files)}
-        kernel = self._daemon.kernel
-        if isinstance(kernel, XfrmKernel) and self._pools != self._guarded:
-            self._guarded = None
-            try:
-                await kernel.guard_pools(tuple(self._pools))
-                self._guarded = self._pools
-                self._note("guard-refused", "")
-            except KernelError as error:
-                self._note("guard-refused", str(error))
+            await nursery.start(self._guards.run)
+            await self._follow_addresses()
 
     async def _follow_addresses(self) -> None:
         while True:
@@ -98,11 +74,11 @@ class RoutedTask(Task):
                     while True:
                         self._wait = trio.CancelScope()
                         await self._route(host)
-                        self._note("route-refused", "")
+                        self._refusals.note("")
                         with self._wait, trio.move_on_after(_REPAIR_S):
                             await changes.next_change(notifications)
             except KernelError as error:
-                self._note("route-refused", str(error))
+                self._refusals.note(str(error))
                 await trio.sleep(_REPAIR_S)
 
     async def _route(self, host: HostAddresses) -> None:
@@ -116,7 +92,7 @@ class RoutedTask(Task):
             # The device comes with the first address.
             return
         held = [each for each in await host.listed() if each.interface == device and is_floating(each.metric)]
-        pools = self._pools if method.announce_pools and not self._is_offline() else {}
+        pools = self._guards.pools if method.announce_pools and not self._is_offline() else {}
         await route_pools(
             host,
             pools,
@@ -126,10 +102,3 @@ class RoutedTask(Task):
             protocol=xfrm.routing_protocol,
             device=device,
         )
-
-    def _note(self, event: str, problem: str) -> None:
-        if problem and problem != self._problems.get(event):
-            self._daemon.report(Report(event=event, detail=problem))
-        # A single refusal can be a race with an address that is leaving.
-        self._daemon.note_unrepaired(_KINDS[event], problem if self._problems.get(event) else "")
-        self._problems[event] = problem
