@@ -50,7 +50,7 @@ class AddressPlan:
         homes = {ip_address(each.address): each.home for each in mesh.addresses}
         if self._removal is not None:
             options = without_address(options, asked, self._removal[0])
-            self._require_unused(survey, asked, plan_configuration(Plan(), survey, options))
+            _require_unused(survey, mesh, asked, plan_configuration(Plan(), survey, options))
             return options
         is_open = keepalived.is_in_use and keepalived.addresses and not asked.gateway.addresses.has_any
         if is_open or is_replaced(survey, asked):
@@ -91,10 +91,21 @@ class AddressPlan:
             replace(before, address_backend=replace(method, linked={}, nat={}, group=(rest,))), [rest.address]
         )
 
-    def _require_unused(self, survey: HostSurvey, before: Configuration, after: Configuration) -> None:
-        for address in trio.run(addresses_with_clients, survey.charon.vici_path) if survey.charon else ():
-            if is_moved(address, before) and not is_moved(address, after):
-                raise ConfigurationError(
-                    f"clients are still connected to {address}. Point them to another address, and wait "
-                    "until they have reconnected. `swanctl --list-sas` shows them"
-                )
+
+def _require_unused(survey: HostSurvey, mesh: Mesh, before: Configuration, after: Configuration) -> None:
+    """Other gateways count their clients only by group."""
+    here = trio.run(addresses_with_clients, survey.charon.vici_path) if survey.charon else ()
+    used = [("this gateway", [each]) for each in here]
+    used += ((status.name, group) for status, group in mesh.used_groups())
+    for gateway, group in used:
+        if is_moved(group[0], before) and not any(is_moved(each, after) for each in group):
+            remedy = (
+                "Remove its connection from charon on all gateways, so that nobody logs in there. Then "
+                "disconnect them"
+                if before.public_address
+                else "Point them to another address, and wait until they have reconnected"
+            )
+            raise ConfigurationError(
+                f"clients are still connected to {group[0]}. {remedy}. `swanctl --list-sas` on {gateway} "
+                "shows them"
+            )

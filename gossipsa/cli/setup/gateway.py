@@ -121,7 +121,7 @@ class GatewaySetup:
         options = self._addresses.complete(survey, self._options, mesh)
         first_stage, planned = make_plan(survey, replace(options, pools={}))
         doubts = self._check_addresses(survey, planned, mesh)
-        require_steerable(survey, planned)
+        require_steerable(survey, mesh, planned)
         if first_stage.files[0].is_changed:
             require_devices(planned)
         if is_deferred := handover.is_replaced(survey, planned) and self._controls_keepalived:

@@ -1,8 +1,9 @@
 """What setup asks the running daemon about the other gateways."""
 
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from ipaddress import ip_address
 from pathlib import Path
 
 import msgspec
@@ -15,6 +16,7 @@ from gossipsa.daemon.doctor.spi_ranges import SpiRange
 from gossipsa.daemon.finding_codes import Code
 from gossipsa.daemon.state.state_files import read_gateways
 from gossipsa.findings import Examination
+from gossipsa.identifiers import IpAddress
 from gossipsa.status import AddressStatus, GatewayStatus, MemberStatus
 
 _PATIENCE_S = 30.0
@@ -30,6 +32,15 @@ class Mesh:
     examinations: Mapping[str, Examination] = field(default_factory=dict)
     """Of the gateways that answered, including this one."""
     addresses: tuple[AddressStatus, ...] = ()
+    statuses: tuple[GatewayStatus, ...] = ()
+    """Of the other gateways that answered."""
+
+    def used_groups(self) -> Iterator[tuple[GatewayStatus, list[IpAddress]]]:
+        """Yield the address groups at which other gateways have clients."""
+        for status in self.statuses:
+            for each in status.addresses:
+                if each.clients:
+                    yield status, list(map(ip_address, (each.address, *each.members)))
 
     @property
     def pools(self) -> dict[str, tuple[str, ...] | None]:
@@ -79,7 +90,10 @@ def examine_mesh(config: Path) -> Mesh:
         return found.keys() >= set(reply.get("silent", ()))
 
     comes_true(have_all_answered)
-    return Mesh(tuple(others), found, tuple(status_of(config).addresses))
+    own, statuses = status_of(config), ask(config, "members")["answers"]
+    statuses.pop(own.name, None)
+    answered = msgspec.convert(list(statuses.values()), tuple[GatewayStatus, ...])
+    return Mesh(tuple(others), found, tuple(own.addresses), answered)
 
 
 def live_gateways(status: GatewayStatus) -> list[str]:

@@ -5,6 +5,7 @@ from contextlib import suppress
 
 import trio
 
+from gossipsa.cli.setup.mesh import Mesh
 from gossipsa.cli.setup.plan.survey import HostSurvey
 from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.daemon.doctor.charon_facts import addresses_with_clients
@@ -13,15 +14,18 @@ from gossipsa.daemon.features.steering.settings import behind_public
 from gossipsa.errors import ConfigurationError
 
 
-def require_steerable(survey: HostSurvey, planned: Configuration) -> None:
+def require_steerable(survey: HostSurvey, mesh: Mesh, planned: Configuration) -> None:
     """Raises GossipsaError if this host cannot serve the planned public address."""
     for each in check_steering(planned, survey.charon):
         raise ConfigurationError(f"{each.cause}; {each.remedy}. Nothing was changed")
     before = None
     with suppress(ConfigurationError):
         before = load_configuration(planned.file).public_address
-    if survey.charon and planned.public_address not in (None, before):
-        used = trio.run(addresses_with_clients, survey.charon.vici_path)
+    if planned.public_address not in (None, before):
+        used = set(trio.run(addresses_with_clients, survey.charon.vici_path) if survey.charon else ())
+        for status, group in mesh.used_groups():
+            if status.steering is None or status.steering.public != str(planned.public_address):
+                used.update(group)
         for address in used.intersection(behind_public(planned.gateway.addresses)):
             raise ConfigurationError(
                 f"clients are connected to {address}, but replies would come from {planned.public_address}. "

@@ -1,7 +1,12 @@
 """`gossipsa setup --public-address`."""
 
+from types import SimpleNamespace
+
 import pytest
 
+from gossipsa.cli.commands import EXIT_CONFIGURATION
+from gossipsa.cli.setup.mesh import Mesh
+from gossipsa.status import AddressStatus, SteeringStatus
 from tests.cli.setup.test_gateway import FILE, SWANCTL, _host, become_second_host, pytestmark, run
 from tests.cli.setup.test_harmful_plans import refusal
 
@@ -41,3 +46,23 @@ def test_what_the_design_cannot_serve_is_refused(gateway, arguments, swanctl, ca
     gateway.write(FILE, swanctl)
     gateway.restart_charon()
     assert cause in refusal(gateway, arguments)
+
+
+def test_clients_of_other_gateways_count(gateway, monkeypatch):
+    def others_have(clients, public=None):
+        used = AddressStatus(address="192.0.2.103", holder="c", clients=clients)
+        steering = public and SteeringStatus(public=public, addresses=())
+        mesh = Mesh(statuses=(SimpleNamespace(name="c", addresses=(used,), steering=steering),))
+        monkeypatch.setattr("gossipsa.cli.setup.gateway.examine_mesh", lambda _: mesh)
+
+    run(gateway, "--yes --service-address 192.0.2.101 --standby-for 192.0.2.102 --standby-for 192.0.2.103")
+    others_have(1)
+    turn_on, remove = "--yes --public-address 203.0.113.1", "--yes --remove-address 192.0.2.103"
+    assert "clients are connected to 192.0.2.103" in run(gateway, turn_on, status=EXIT_CONFIGURATION)
+    assert "Point them to another address" in run(gateway, remove, status=EXIT_CONFIGURATION)
+    others_have(1, "203.0.113.1")
+    run(gateway, turn_on)
+    assert "Remove its connection" in run(gateway, remove, status=EXIT_CONFIGURATION)
+    others_have(0, "203.0.113.1")
+    run(gateway, remove)
+    assert "192.0.2.103" not in gateway.config.read_text()

@@ -156,9 +156,11 @@ def test_pool_route_follows_the_address_and_spares_other_routes():
 
     ike = SimpleNamespace(ikev1_peers=lambda: [SimpleNamespace(local=TWO)])
     task = RoutedTask(
-        SimpleNamespace(configuration=lambda: configuration, inspection=inspection, tell=tell, ike=ike)
+        SimpleNamespace(
+            configuration=lambda: configuration, inspection=inspection, tell=tell, ike=ike, kernel=None
+        )
     )
-    task._pools = {POOL: None}
+    task._guards.pools = {POOL: None}
     others = {(str(TWO), METRIC_FIRST), ("10.99.1.5", 1)}
     with network_namespace():
         ip("link add held up type veth peer name other")
