@@ -40,6 +40,6 @@ def test_connections_survive_and_no_number_is_repeated(findings: Findings) -> No
 def test_strongswan_accepts_gossipsas_responses_and_then_roams_and_rekeys(run_scenario: RunScenario) -> None:
     found = run_scenario("kernel_first_liveness_checks", timeout_s=300)
     assert not found["imported_early"]
-    assert min(found["checks_with_nat_detection"], found["empty_responses"]) >= 3 * 16
+    assert min(found["checks_with_nat_detection"], found["responses_with_it"]) >= 3 * 16
     assert found["updates"] >= found["kept"] == found["rekeyed"] == found["receiving"] == 16
     assert not found["corrections"]

@@ -83,7 +83,7 @@ def kernel_first_liveness_checks(results: Path) -> dict[str, Any]:
         found = {
             "imported_early": count("client-imported"),
             "checks_with_nat_detection": len(re.findall(r"INFORMATIONAL request \d+ \[ N\(NATD_S", waiting)),
-            "empty_responses": len(re.findall(r"parsed INFORMATIONAL response \d+ \[ \]", waiting)),
+            "responses_with_it": len(re.findall(r"parsed INFORMATIONAL response \d+ \[ N\(NATD_S", waiting)),
         }
         wait_until(lambda: count("client-imported") >= len(before), timeout_s=_TIMEOUT_S, what="all imports")
         time.sleep(3)
