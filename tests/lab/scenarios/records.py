@@ -10,6 +10,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from gossipsa.cli.common.asking import admin_socket
+from gossipsa.daemon.state.locked_memory import delete_memory
+from gossipsa.daemon.state.restart_store import store_file
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.laboratory import Laboratory
@@ -78,8 +81,10 @@ def _prepare(lab: Laboratory) -> None:
 
 
 def _restart(lab: Laboratory, gateways: str) -> None:
+    """The restart store is lost, so the records must come from a replica, or from charon."""
     for name in gateways:
         lab.nodes[name].stop()
+        delete_memory(store_file(admin_socket(lab.nodes[name].configuration)))
     for name in gateways:
         lab.nodes[name].start()
 
