@@ -52,6 +52,12 @@ def silent_gateway(results: Path) -> dict[str, Any]:
     with Laboratory(results, clients=1, bystanders=1, newcomers=16) as lab:
         pair, newcomers = _Pair(lab, "10.99.1.10-10.99.1.21"), iter(lab.newcomers)
         pair.start()
+        # Until gossipsa has run for the first time, charon leases like any other.
+        wait_until(
+            lambda: all("reserved.gossipsa" in lab.gateways[name].log.read_text() for name in "ab"),
+            timeout_s=30,
+            what="the first reservations",
+        )
         lab.connect_clients()
         lab.bystander_host.wait_ready()
         wait_until(lab.bystander_statuses, timeout_s=30, what="the client of b")

@@ -26,6 +26,8 @@ from tests.lab.waiting import wait_until
 _LOST = 5
 _FOREIGN_IDS = 20
 _TIMEOUT_S = 90.0
+_AHEAD_S = 150.0
+"""gossipsa leaves charon's request alone until its last transmission, at 90 s. charon gives up at 165 s."""
 
 
 def message_ids(results: Path) -> dict[str, Any]:
@@ -63,7 +65,7 @@ def message_ids(results: Path) -> dict[str, Any]:
         _use_ids(ike_sa)
         _rekey(charon)
         unrepaired = lab.wait_rekeyed(before, timeout_s=3)
-        ahead = lab.wait_rekeyed(before, timeout_s=_TIMEOUT_S)
+        ahead = lab.wait_rekeyed(before, timeout_s=_AHEAD_S)
         receiving = lab.wait_until_receiving(list(before), timeout_s=10)
         pings.stop()
         return {
