@@ -9,6 +9,7 @@ from sim.life.campaign import draw_life_schedule
 LAN = "g2 c1; 0 service lan"
 LONG_CHILD = "0 lifetimes c1 child.rekey_time=40 child.life_time=600 child.rand_time=0"
 SHORT_CHILD = "0 lifetimes c1 child.rekey_time=20 child.life_time=25"
+REFUSER = "0 quirk c1 no-rekey"
 SCHEDULES = {
     "moved client vanishes": (
         f"{LAN}; 0 lifetimes c1 child.rekey_time=30 child.life_time=205 child.rand_time=0; "
@@ -56,6 +57,19 @@ SCHEDULES = {
     "both gateways restart after a move": (
         f"{LAN}; 0 lifetimes c1 rekey_time=100 child.rekey_time=60; 30000 drain g1 +10000; "
         "50000 leave g1 +3000; 50000 leave g2 +3000; 130000 end"
+    ),
+    "refuser sleeps through a retry of its rekey": (
+        f"{LAN}; {REFUSER}; 0 quirk c1 no-dpd; 0 lifetimes c1 child.rekey_time=0 child.life_time=900; "
+        "1000 crash g1 +9000; 40000 sleep c1 +200000; 270000 end"
+    ),
+    "refuser vanishes, and DPD ends its session": (
+        f"{LAN}; {REFUSER}; 0 lifetimes c1 child.rekey_time=0 child.life_time=900 dpd_delay=20; "
+        "1000 crash g1 +9000; 40000 vanish c1"
+    ),
+    "sleeper wakes just after the last transmission of an extra rekey": (
+        f"g2 c1; 0 defer off; 0 quirk c1 host; {REFUSER}; 0 lifetimes c1 child.rekey_time=0 "
+        "child.life_time=19; 0 own-lifetimes c1 rekey_time=60 over_time=600 rand_time=0 child.rekey_time=17 "
+        "child.life_time=0 child.rand_time=0; 4000 drain g1 +9000; 7500 sleep c1 +94000; 180000 end"
     ),
     "vanished client is not restored": f"g2 c1; {SHORT_CHILD}; 2000 vanish c1; 60000 charon g1 +1000",
 }

@@ -260,6 +260,7 @@ class InputRouter:
             parts.message_id_sync.changed(ours, now_ns=now_ns)
             if state.lacks_keys:
                 parts.quiet_clients.lacks_keys(ours, now_ns, before)
+            parts.quiet_clients.watch_retries(ours, now_ns)
             if was_presumed and not ours.owned.is_presumed:
                 parts.quiet_clients.confirmed(ours, now_ns)
 

@@ -347,6 +347,8 @@ class UsedMessageIds(FailoverComponent):
             return
         wait_ns = _URGENT_NS if is_urgent or ids.has_leapt else _PATIENT_NS
         is_overdue = now_ns - ids.since_ns >= min(wait_ns, most_ns)
+        # Waking restarts that wait, which is of no use once the only request will not be sent again.
+        is_overdue |= _only_daemon_asks(ids) and not ids.is_doubted and now_ns >= last_sent_ns
         gap = max(0, ids.end - ids.position)
         if is_overdue and gap < _REACH and context.state in (State.OURS, State.RECLAIMING):
             # mark: leap

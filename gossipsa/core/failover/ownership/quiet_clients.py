@@ -161,6 +161,17 @@ class QuietClients(FailoverComponent):
         context.watch_message_ids().rekey_asked_ns = now_ns
         self._watch_rekey(context, now_ns)
 
+    def watch_retries(self, context: ClientContext, now_ns: int) -> None:
+        """Watch a request while a key outlives its rekey, because the IKE daemon repeats a refused one.
+
+        The request may also be DPD, which must not be put off more than once.
+        """
+        asked = context.installed.rekeys_asked
+        if asked and any(key.outbound_spi in asked for key in context.record.keys):
+            ids = context.watch_message_ids()
+            if context.is_asked and not ids.has_suspended:
+                self._watch_rekey(context, now_ns)
+
     def _watch_rekey(self, context: ClientContext, now_ns: int) -> None:
         if not self._deadlines.has(Due.OWN_REKEY, context):
             wait_ns = self._rekeying.rescue_step_ns(context) or _UNANSWERED_NS
