@@ -53,6 +53,13 @@ class TestPartition:
         assert findings["repeated_sequence_numbers"] == []
 
 
+def test_replies_stay_off_the_default_route_after_the_old_owner_has_dropped_the_client(run_scenario):
+    findings = run_scenario("dropped_in_partition", timeout_s=_TIMEOUT_S)
+    assert findings["pings_after"] > 0
+    assert "tmpl" not in findings["policies"]
+    assert not findings["clear_text"]
+
+
 class TestThereAndBack:
     """Its gateway dies, comes back with the address on its interface, and gets it again by plan."""
 

@@ -17,12 +17,13 @@ from gossipsa.backends.addresses.host import METRIC_FIRST, HostAddresses
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 from gossipsa.backends.netlink.routes import TableRoute
 from gossipsa.backends.strongswan.files.charon_configuration import read_charon_configuration
+from gossipsa.backends.strongswan.files.configured_pools import pools_in
 from gossipsa.core.model.effects import AddressesProven
 from gossipsa.daemon.clients.upkeep import Upkeep
 from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.features.guards.pool_guards import PoolGuards
 from gossipsa.daemon.features.routed.checks import check_routing
-from gossipsa.daemon.features.routed.pool_guards import PoolGuards
-from gossipsa.daemon.features.routed.pool_routes import pools_in, wanted_routes
+from gossipsa.daemon.features.routed.pool_routes import wanted_routes
 from gossipsa.daemon.features.routed.task import RoutedTask
 from gossipsa.errors import KernelError
 from tests.backends.strongswan.real_charon import network_namespace
@@ -119,7 +120,7 @@ async def test_pools_stay_guarded_through_an_unreadable_file_and_a_refusal(tmp_p
         unrepaired_clients=lambda *_: {},
         absent_clients=lambda *_: frozenset(),
     )
-    guards = PoolGuards(SimpleNamespace(kernel=Kernel(), report=reports.append, note_unrepaired=upkeep.note))
+    guards = PoolGuards(SimpleNamespace(report=reports.append, note_unrepaired=upkeep.note), Kernel())
     await guards.update()
     file.write_text("connections {")
     for unrepaired in (("pool guards: refused",), (), ()):

@@ -87,3 +87,35 @@ def address_partition(results: Path) -> dict[str, Any]:
             "pings_lost_afterwards": watched.pings_lost(stayed_ns, end_ns),
             **watched.findings(parted_ns, end_ns),
         }
+
+
+def dropped_in_partition(results: Path) -> dict[str, Any]:
+    """The old gateway's charon drops a client that has moved, while the inner network still sends there."""
+    kind = ClientKind(service="lan", is_masqueraded=True, has_mobike=False)
+    old = topology.GATEWAY["a"]
+    with Laboratory(results, clients=1, bystanders=0, kind=kind) as lab:
+        lab.start_gateways()
+        lab.start_gossipsa()
+        lab.connect_clients()
+        lab.wait_replicated(copies=2)
+        (client,) = lab.client_statuses().values()
+        pings = lab.ping_clients()
+        topology.part(old)
+        parted_ns = lab.timeline.set_origin("a", "out of the others' sight")
+        wait_until(lambda: lab.takers_of("a", parted_ns), timeout_s=_TIMEOUT_S, what="the client to move")
+        pings.stop()
+        route = f"ip route replace {client.virtual_address} via {old.inner_address}"
+        topology.in_namespace(topology.SERVER, route.split())
+        backwards = lab.ping_clients_backwards()
+        with lab.gateways["a"].vici() as vici:
+            ((_, ike_sa),) = vici.list_sas()
+            vici.request("terminate", {"ike-id": ike_sa["uniqueid"], "force": "yes", "timeout": "-1"})
+        dropped_ns = time.time_ns()
+        time.sleep(_SETTLE_S)
+        sent_us = backwards.stop()[client.virtual_address].sent_us
+        return {
+            "policies": topology.in_namespace(
+                "a", ["ip", "xfrm", "policy", "list", "dst", client.virtual_address]
+            ),
+            "pings_after": sum(sent * 1000 > dropped_ns for sent in sent_us),
+        }

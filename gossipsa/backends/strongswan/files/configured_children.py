@@ -3,11 +3,8 @@
 Source: strongSwan, src/libstrongswan/ipsec/ipsec_types.c.
 """
 
-import math
-import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
-from pathlib import Path
 
 import trio
 
@@ -15,13 +12,11 @@ from gossipsa.backends.child_policies import ChildPolicies, ChildPolicy
 from gossipsa.backends.kernel.scope import UNIQUE, Scope
 from gossipsa.backends.strongswan.files.charon_configuration import (
     CharonConfiguration,
-    read_charon_configuration,
 )
 from gossipsa.backends.strongswan.files.child_settings import ALL_BITS, child_of_conn, child_settings, number
-from gossipsa.backends.strongswan.files.configuration_file import find_file, find_swanctl_file, is_enabled
+from gossipsa.backends.strongswan.files.configuration_file import is_enabled
+from gossipsa.backends.strongswan.files.followed_files import FollowedFiles
 
-_READ_AGAIN_S = 60.0
-"""This finds a new file in an included directory that had none."""
 _UNLISTED_LIMITS = ("inactivity", "life_bytes", "life_packets", "lifebytes", "lifepackets")
 
 
@@ -44,20 +39,14 @@ class ConfiguredChildren:
         self.encapsulating: frozenset[str] = frozenset()
         self.over_times: Mapping[str, str] = {}
         self.settings: Mapping[str, str] = {}
-        self._versions: dict[Path, int] = {}
-        self._read_s = -math.inf
+        self._files = FollowedFiles()
         self._reading = trio.Lock()
 
     async def read(self) -> ChildPolicies:
         """Return the policies, after reading the files again if they have changed."""
         async with self._reading:
-            versions, now_s = _versions(self._versions), trio.current_time()
-            if versions != self._versions or now_s - self._read_s >= _READ_AGAIN_S:
-                configuration = await trio.to_thread.run_sync(read_charon_configuration)
+            if (configuration := await self._files.changed()) is not None:
                 self._take(configuration)
-                # The earlier version counts, in case a file has changed while it was read.
-                self._versions = {path: versions.get(path, -1) for path in _paths(configuration)}
-                self._read_s = now_s
         return self.policies
 
     def _take(self, configuration: CharonConfiguration) -> None:
@@ -131,18 +120,3 @@ def _over_times(configuration: CharonConfiguration) -> dict[str, str]:
         else configuration.swanctl.values.get(("connections", name, "over_time"), "")
         for name, it in configuration.connections.items()
     }
-
-
-def _paths(configuration: CharonConfiguration) -> set[Path]:
-    swanctl = find_swanctl_file()
-    files = {swanctl, swanctl.parent / "conf.d", *configuration.swanctl.origins.values()}
-    files.update(each.file for each in configuration.connections.values())
-    return {find_file().parent / "ipsec.conf", *files, *(file.parent for file in files)}
-
-
-def _versions(paths: Iterable[Path]) -> dict[Path, int]:
-    versions = dict.fromkeys(paths, 0)
-    for path in versions:
-        with suppress(OSError):
-            versions[path] = os.stat(path).st_ctime_ns
-    return versions

@@ -1,4 +1,4 @@
-"""Runs both kinds of guards. The reconciler and the address holder call them before traffic moves."""
+"""Runs all kinds of guards. The reconciler and the address holder call them before traffic moves."""
 
 from dataclasses import replace
 from functools import partial
@@ -22,6 +22,8 @@ from gossipsa.daemon.features.task import Daemon, Task
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import IpNetwork
 lazy from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
+lazy from gossipsa.backends.kernel.xfrm.routing.guard_tables import has_device
+lazy from gossipsa.daemon.features.guards.pool_guards import PoolGuards
 
 
 class GuardsTask(Task):
@@ -44,7 +46,7 @@ class GuardsTask(Task):
             tell=daemon.tell,
             report=daemon.report,
         )
-        self._kernel, self._is_linked = daemon.kernel, trio.Event()
+        self._daemon, self._is_linked = daemon, trio.Event()
         self._has_xfrm = configuration.xfrm is not None
         daemon.owned.listen(self.moves.client_changed)
         self.effects[NoteClientNetworks] = self._note
@@ -54,17 +56,19 @@ class GuardsTask(Task):
         await nursery.start(self.networks.run)
         nursery.start_soon(self.moves.run)
         if self._has_xfrm:
-            nursery.start_soon(self._create_device)
+            nursery.start_soon(self._guard_pools)
 
     def follow(self, event: IkeDaemonEvent) -> None:
         if isinstance(event, IkeDaemonStarted) and not event.obstacle:
             self._is_linked.set()
 
-    async def _create_device(self) -> None:
+    async def _guard_pools(self) -> None:
         """The daemon starts without the guards' device if charon's files lack the HA link."""
-        await self._is_linked.wait()
-        if isinstance(self._kernel, XfrmKernel):
-            await self._kernel.create_guard_device()
+        if not has_device():
+            await self._is_linked.wait()
+        if isinstance(kernel := self._daemon.kernel, XfrmKernel):
+            await kernel.create_guard_device()
+            await PoolGuards(self._daemon, kernel).run()
 
     def with_lessor(self, event: IkeDaemonEvent) -> IkeDaemonEvent:
         """Name the other gateway from whose pool a client has its virtual IP, if there is one."""

@@ -7,7 +7,6 @@ from gossipsa.daemon.features.routed.checks import check_routing, is_routed
 from gossipsa.findings import Outcome
 lazy from gossipsa.daemon.config import Configuration
 lazy from gossipsa.daemon.doctor.charon_facts import CharonFacts
-lazy from gossipsa.daemon.features.routed.pool_guards import PoolGuards
 lazy from gossipsa.daemon.features.routed.task import RoutedTask
 lazy from gossipsa.daemon.features.task import OpenTask
 
@@ -16,10 +15,7 @@ class RoutedFeature(Feature):
     title = "Routed addresses"
 
     def task(self, configuration: Configuration) -> OpenTask | None:
-        if configuration.public_address is not None:
-            # In a partition, charon can drop an IKE_SA whose replies still come here.
-            return PoolGuards
-        return RoutedTask if is_routed(configuration) else None
+        return RoutedTask if is_routed(configuration) and configuration.public_address is None else None
 
     def check_gateway(self, configuration: Configuration, charon: CharonFacts | None) -> Iterable[Outcome]:
         return check_routing(configuration)

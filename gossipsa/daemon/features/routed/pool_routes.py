@@ -7,36 +7,13 @@ The route gets no better metric while its address is unproven: see `core.address
 """
 
 import errno
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from contextlib import suppress
-from ipaddress import ip_address, ip_network
+from collections.abc import Collection, Sequence
+from ipaddress import ip_network
 
 from gossipsa.backends.addresses.host import METRIC_FIRST, HostAddresses, PlacedAddress, is_floating
 from gossipsa.backends.netlink.routes import TableRoute, encode_route, list_routes
-from gossipsa.backends.strongswan.files.charon_configuration import CharonConfiguration
-from gossipsa.backends.strongswan.files.pool_listing import list_pools
-from gossipsa.identifiers import IpAddress, IpNetwork
-
-type Pools = Mapping[IpNetwork, frozenset[IpAddress] | None]
-"""Each pool's networks, with the gateway addresses at which clients lease from it; None for any."""
-
-
-def pools_in(files: CharonConfiguration) -> Pools:
-    """Return the pools from which some connection leases."""
-    pools: dict[IpNetwork, frozenset[IpAddress] | None] = {}
-    for pool in list_pools(files):
-        if pool.connections:
-            named = (files.connections[name].local_addresses or ("%any",) for name in pool.connections)
-            pools |= dict.fromkeys(pool.networks, _addresses(text for each in named for text in each))
-    return pools
-
-
-def _addresses(texts: Iterable[str]) -> frozenset[IpAddress] | None:
-    """A name, a range or a network may include any service address."""
-    with suppress(ValueError):
-        addresses = frozenset(map(ip_address, texts))
-        return None if any(each.is_unspecified for each in addresses) else addresses
-    return None
+from gossipsa.backends.strongswan.files.configured_pools import Pools
+from gossipsa.identifiers import IpAddress
 
 
 def wanted_routes(

@@ -1,4 +1,4 @@
-"""Follows charon's pools and the held addresses, and keeps the pools' routes and guards in step."""
+"""Follows charon's pools and the held addresses, and keeps the pools' routes in step."""
 
 import socket
 from contextlib import closing
@@ -8,10 +8,11 @@ import trio
 from gossipsa.backends.addresses.host import HostAddresses, is_floating
 from gossipsa.backends.addresses.route import DEVICE
 from gossipsa.backends.netlink import changes
+from gossipsa.backends.strongswan.files.configured_pools import ConfiguredPools
 from gossipsa.core.model.effects import AddressesProven
 from gossipsa.core.model.inputs import RoutesTracked
 from gossipsa.daemon.clients.counters import Traffic
-from gossipsa.daemon.features.routed.pool_guards import PoolGuards, Refusals
+from gossipsa.daemon.features.refusals import Refusals
 from gossipsa.daemon.features.routed.pool_routes import route_pools
 from gossipsa.daemon.features.task import Daemon, Task
 from gossipsa.errors import KernelError
@@ -26,7 +27,7 @@ class RoutedTask(Task):
     def __init__(self, daemon: Daemon) -> None:
         super().__init__()
         self._daemon = daemon
-        self._guards, self._refusals = PoolGuards(daemon), Refusals(daemon, "route-refused", "pool routes")
+        self._pools, self._refusals = ConfiguredPools(), Refusals(daemon, "route-refused", "pool routes")
         self._heard_s = -_SILENT_S
         self._tracked: RoutesTracked | None = None
         self._proven: frozenset[IpAddress] = frozenset()
@@ -60,12 +61,7 @@ class RoutedTask(Task):
         return lacks_route and trio.current_time() - self._heard_s >= _SILENT_S
 
     async def start(self, nursery: trio.Nursery) -> None:
-        nursery.start_soon(self._run)
-
-    async def _run(self) -> None:
-        async with trio.open_nursery() as nursery:
-            await nursery.start(self._guards.run)
-            await self._follow_addresses()
+        nursery.start_soon(self._follow_addresses)
 
     async def _follow_addresses(self) -> None:
         while True:
@@ -83,6 +79,7 @@ class RoutedTask(Task):
 
     async def _route(self, host: HostAddresses) -> None:
         await self._follow_tracked_routes()
+        configured = await self._pools.read()
         configuration = self._daemon.configuration()
         method, xfrm = configuration.address_backend, configuration.xfrm
         assert xfrm is not None
@@ -92,7 +89,7 @@ class RoutedTask(Task):
             # The device comes with the first address.
             return
         held = [each for each in await host.listed() if each.interface == device and is_floating(each.metric)]
-        pools = self._guards.pools if method.announce_pools and not self._is_offline() else {}
+        pools = configured if method.announce_pools and not self._is_offline() else {}
         await route_pools(
             host,
             pools,
