@@ -108,8 +108,8 @@ def test_mesh_outlives_its_first_gateway(hosts):
     assert trust.is_revoked(keyring_of(hosts.configuration("a")).own)
     later = msgspec.structs.replace(trust, version=trust.version + 1, authorities=(stolen.public,))
     assert not trust.accepts(sign_trust_list(later, stolen))
-    stored = (each.read_text() for each in hosts.directory.rglob("*") if each.is_file())
-    assert not any(recovery in text for text in stored)
+    stored = (each.read_bytes() for each in hosts.directory.rglob("*") if each.is_file())
+    assert not any(recovery.encode() in data for data in stored)
 
     # The new identities exist only in the state directories, and must survive more than one restart.
     for _ in range(2):

@@ -161,7 +161,7 @@ def test_pool_route_follows_the_address_and_spares_other_routes():
             configuration=lambda: configuration, inspection=inspection, tell=tell, ike=ike, kernel=None
         )
     )
-    task._guards.pools = {POOL: None}
+    task._pools = {POOL: None}
     others = {(str(TWO), METRIC_FIRST), ("10.99.1.5", 1)}
     with network_namespace():
         ip("link add held up type veth peer name other")

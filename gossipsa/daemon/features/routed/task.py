@@ -8,7 +8,7 @@ import trio
 from gossipsa.backends.addresses.host import HostAddresses, is_floating
 from gossipsa.backends.addresses.route import DEVICE
 from gossipsa.backends.netlink import changes
-from gossipsa.backends.strongswan.files.configured_pools import ConfiguredPools
+from gossipsa.backends.strongswan.files.configured_pools import ConfiguredPools, Pools
 from gossipsa.core.model.effects import AddressesProven
 from gossipsa.core.model.inputs import RoutesTracked
 from gossipsa.daemon.clients.counters import Traffic
@@ -21,13 +21,16 @@ from gossipsa.identifiers import IpAddress
 _REPAIR_S = 1.0
 """How often the routes are checked without a change of the host's addresses."""
 _SILENT_S = 5.0
+_READ_S = 10.0
+"""How often charon's files are checked."""
 
 
 class RoutedTask(Task):
     def __init__(self, daemon: Daemon) -> None:
         super().__init__()
         self._daemon = daemon
-        self._pools, self._refusals = ConfiguredPools(), Refusals(daemon, "route-refused", "pool routes")
+        self._refusals = Refusals(daemon, "route-refused", "pool routes")
+        self._pools: Pools = {}
         self._heard_s = -_SILENT_S
         self._tracked: RoutesTracked | None = None
         self._proven: frozenset[IpAddress] = frozenset()
@@ -61,7 +64,17 @@ class RoutedTask(Task):
         return lacks_route and trio.current_time() - self._heard_s >= _SILENT_S
 
     async def start(self, nursery: trio.Nursery) -> None:
-        nursery.start_soon(self._follow_addresses)
+        nursery.start_soon(self._run)
+
+    async def _run(self) -> None:
+        """Reading large files must not delay a route."""
+        configured = ConfiguredPools()
+        self._pools = await configured.read()
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._follow_addresses)
+            while True:
+                await trio.sleep(_READ_S)
+                self._pools = await configured.read()
 
     async def _follow_addresses(self) -> None:
         while True:
@@ -79,7 +92,6 @@ class RoutedTask(Task):
 
     async def _route(self, host: HostAddresses) -> None:
         await self._follow_tracked_routes()
-        configured = await self._pools.read()
         configuration = self._daemon.configuration()
         method, xfrm = configuration.address_backend, configuration.xfrm
         assert xfrm is not None
@@ -89,7 +101,7 @@ class RoutedTask(Task):
             # The device comes with the first address.
             return
         held = [each for each in await host.listed() if each.interface == device and is_floating(each.metric)]
-        pools = configured if method.announce_pools and not self._is_offline() else {}
+        pools = self._pools if method.announce_pools and not self._is_offline() else {}
         await route_pools(
             host,
             pools,
