@@ -16,7 +16,9 @@ DOCS = Path(__file__).parents[2] / "docs"
 PAGES = ("monitoring", "troubleshooting", "installation", "operations", "reference/authority")
 """The last two remove gateways and replace the authority."""
 FLEET_PAGE = "../examples/ansible/README"
-NOT_RUN = re.compile(r"gossipsa (explain|rehearse --for-real|doctor|page|verify)\b|curl |reboot")
+NOT_RUN = re.compile(
+    r"gossipsa (explain|rehearse --for-real|status --ready|doctor|page|verify)\b|curl |reboot"
+)
 """These need a client, a charon, a browser or a whole machine, and have tests of their own."""
 
 _BLOCK = re.compile(r"^ *```console\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
