@@ -26,6 +26,7 @@ DELETED = {
     "FreezeIke.hidden",
     "DeleteWasBegun",
     "ClientDeleted.is_premature",
+    "RekeyTimesListed.lifetimes",
 }
 """The classes and fields of the release's interface that today's core has no use for."""
 
