@@ -45,3 +45,11 @@ def test_network_is_announced_by_the_taker_alone(findings: Findings, site: str, 
         if any(route.startswith(network) for route in routes)
     ]
     assert announcing == [findings["serving"][site]]
+
+
+def test_a_site_that_may_have_moved_unseen_is_guarded_before_charon_drops_it(run_scenario):
+    findings = run_scenario("site_dropped_unseen", timeout_s=150)
+    assert findings["answered_before"] == {"data": 3}
+    assert 0 < findings["received"] < findings["sent"]
+    assert not findings["clear_text"]
+    assert not findings["policies"], "a policy would also block a specific route to the site"

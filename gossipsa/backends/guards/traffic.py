@@ -1,17 +1,20 @@
 """Divides the traffic that a client's SAs encrypt by the kind of guard that can stop it."""
 
 import socket
+from collections.abc import Container, Iterator
 from itertools import product
 
 import msgspec
 
 from gossipsa.backends.guards.cover import SHORTEST_LENGTH
+from gossipsa.backends.kernel.backend import SaId
 from gossipsa.backends.kernel.prefix import Prefix, covering_prefix, host_prefix
 from gossipsa.identifiers import IpAddress
-from gossipsa.ipsec.security_association import ClientState, ends_of
+from gossipsa.ipsec.security_association import ChildSa, ClientState, ends_of
 from gossipsa.ipsec.traffic_selector import TrafficSelector
 
 _WITH_PORTS = (socket.IPPROTO_TCP, socket.IPPROTO_UDP, socket.IPPROTO_SCTP)
+_ALL_PORTS = (0, 65_535)
 ANYWHERE = {width: Prefix(width, 0, 0) for width in (32, 128)}
 
 
@@ -44,21 +47,45 @@ def traffic_of(state: ClientState) -> ClientTraffic:
     inner = dict.fromkeys(Match(ANYWHERE[each.width], each) for each in leased)
     outer: dict[Match, None] = {}
     for child in state.children:
-        for local, remote in product(child.local_selectors, child.remote_selectors):
-            destination = covering_prefix(remote)
-            if destination in leased or destination.length < SHORTEST_LENGTH[destination.width]:
-                continue
-            source = covering_prefix(local)
-            if source.width != destination.width:
-                continue
+        for match, _ in _matches(child, leased):
             ends = (ike_sa.remote.address, ends_of(child, ike_sa)[1])
-            if any(destination.holds(host_prefix(end)) for end in ends):
-                protocol = local.protocol or remote.protocol
-                ports = (_port(local), _port(remote)) if protocol in _WITH_PORTS else (0, 0)
-                outer[Match(source, destination, protocol, *ports)] = None
+            if any(match.destination.holds(host_prefix(end)) for end in ends):
+                outer[match] = None
             else:
-                inner[Match(source, destination)] = None
+                inner[Match(match.source, match.destination)] = None
     return ClientTraffic(host_prefix(ike_sa.local.address), ike_sa.remote.address, tuple(inner), tuple(outer))
+
+
+def policies_of(state: ClientState) -> dict[SaId, list[Match]]:
+    """Return the outbound SAs that carry more than the traffic to a virtual IP, with their policies.
+
+    A policy is left out unless a `Match` describes it exactly.
+    """
+    leased = [host_prefix(address) for address in state.ike_sa.virtual_addresses]
+    return {
+        SaId(child.outbound_spi, ends_of(child, state.ike_sa)[1]): [
+            it for it, is_exact in matches if is_exact
+        ]
+        for child in state.children
+        if (matches := [*_matches(child, leased)])
+    }
+
+
+def _matches(child: ChildSa, leased: Container[Prefix]) -> Iterator[tuple[Match, bool]]:
+    """Yield each pair of selectors, and whether the match has its ports exactly."""
+    for local, remote in product(child.local_selectors, child.remote_selectors):
+        destination = covering_prefix(remote)
+        if destination in leased or destination.length < SHORTEST_LENGTH[destination.width]:
+            continue
+        source = covering_prefix(local)
+        if source.width == destination.width:
+            protocol = local.protocol or remote.protocol
+            ports = (_port(local), _port(remote)) if protocol in _WITH_PORTS else (0, 0)
+            is_exact = all(
+                port or (it.from_port, it.to_port) == _ALL_PORTS
+                for port, it in zip(ports, (local, remote), strict=True)
+            )
+            yield Match(source, destination, protocol, *ports), is_exact
 
 
 def _port(selector: TrafficSelector) -> int:

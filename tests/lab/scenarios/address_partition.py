@@ -1,5 +1,6 @@
 """A living gateway that the others cannot see: one of them takes its address too."""
 
+import subprocess
 import time
 from itertools import pairwise
 from pathlib import Path
@@ -90,7 +91,7 @@ def address_partition(results: Path) -> dict[str, Any]:
 
 
 def dropped_in_partition(results: Path) -> dict[str, Any]:
-    """The old gateway's charon drops a client that has moved, while the inner network still sends there."""
+    """The old gateway's charon drops a client that has moved, while it and the inner network still send there."""
     kind = ClientKind(service="lan", is_masqueraded=True, has_mobike=False)
     old = topology.GATEWAY["a"]
     with Laboratory(results, clients=1, bystanders=0, kind=kind) as lab:
@@ -107,11 +108,13 @@ def dropped_in_partition(results: Path) -> dict[str, Any]:
         route = f"ip route replace {client.virtual_address} via {old.inner_address}"
         topology.in_namespace(topology.SERVER, route.split())
         backwards = lab.ping_clients_backwards()
+        time.sleep(_SETTLE_S)
         with lab.gateways["a"].vici() as vici:
             ((_, ike_sa),) = vici.list_sas()
             vici.request("terminate", {"ike-id": ike_sa["uniqueid"], "force": "yes", "timeout": "-1"})
         dropped_ns = time.time_ns()
-        time.sleep(_SETTLE_S)
+        own_ping = ["ping", "-nq", "-i", "0.1", "-w", str(int(_SETTLE_S)), client.virtual_address]
+        subprocess.run(["ip", "netns", "exec", "a", *own_ping], stdout=subprocess.DEVNULL, check=False)
         sent_us = backwards.stop()[client.virtual_address].sent_us
         return {
             "policies": topology.in_namespace(

@@ -1,5 +1,7 @@
 """Sites: no virtual address, but networks behind the peer, and CHILD_SAs that either side may have begun."""
 
+import re
+import subprocess
 import time
 from pathlib import Path
 from typing import Any
@@ -24,6 +26,7 @@ _NETWORKS = {"data": 7, "voice": 8, "management": 9}
 _SITES = {"calling": 1, "called": 2}
 """Behind each a network 10.50.N.0/24. The gateway calls the second one, of which all gateways have traps."""
 _MOVE_TIMEOUT_S = 30.0
+_NOTICED_S = 6.0
 _REKEYED_S = 7.0
 """Gossipsa learns the keys of those who connected before it by rekeys; charon keeps the old SAs for 5 s."""
 
@@ -81,6 +84,33 @@ def sites(results: Path) -> dict[str, Any]:
                 ).splitlines()
                 for gateway in "bc"
             },
+        }
+
+
+def site_dropped_unseen(results: Path) -> dict[str, Any]:
+    """charon drops a site without a trap, while a standby is out of sight and may have taken it over."""
+    with Laboratory(results, clients=0, bystanders=0) as lab:
+        _configure(lab)
+        lab.start_gateways()
+        lab.client_host.wait_ready()
+        wait_connected(lab, {"calling": len(_NETWORKS)})
+        lab.start_gossipsa()
+        wait_copied(lab, 1)
+        time.sleep(_REKEYED_S)
+        lab.power_cut("b")
+        time.sleep(_NOTICED_S)
+        answered_before = answered({"data": ("10.50.1.1", topology.SERVER_ADDRESS)})
+        ping = ["ip", "netns", "exec", topology.SERVER, "ping", "-nq", "-i", "0.005", "-w", "5", "10.50.1.1"]
+        with subprocess.Popen(ping, stdout=subprocess.PIPE, text=True) as pings:
+            time.sleep(1.0)
+            with lab.gateways["a"].vici() as vici:
+                vici.request("terminate", {"ike": "calling", "force": "yes", "timeout": "-1"})
+            sent, received = re.findall(r"(\d+) (?:packets transmitted|received)", pings.communicate()[0])
+        return {
+            "answered_before": answered_before,
+            "sent": int(sent),
+            "received": int(received),
+            "policies": topology.in_namespace("a", ["ip", "xfrm", "policy", "list", "dst", "10.50.1.0/24"]),
         }
 
 

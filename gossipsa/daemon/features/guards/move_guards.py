@@ -1,6 +1,6 @@
 """Guards a client's traffic before its SAs arrive with a service address, and after they have left."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Set
 from contextlib import suppress
 
 import trio
@@ -46,6 +46,7 @@ class MoveGuards:
         self._copies = copies
         self._report = report
         self._clients = AbsentClients(is_owned)
+        self._in_doubt: Set[Match] = frozenset()
         self._writing = trio.Lock()
         self._changed = trio.Event()
         self._is_refused = False
@@ -74,6 +75,12 @@ class MoveGuards:
 
     def _note(self, client: ClientId, state: ClientState, *, is_served: bool) -> None:
         if self._guards is not None and self._clients.note(client, traffic_of(state), is_served=is_served):
+            self._changed.set()
+
+    def guard_in_doubt(self, policies: Set[Match]) -> None:
+        """Replace the guard policies of `unseen_moves`. Never blocks."""
+        if policies != self._in_doubt:
+            self._in_doubt = policies
             self._changed.set()
 
     def address_found(self, address: IpAddress) -> None:
@@ -150,8 +157,9 @@ class MoveGuards:
         async with self._writing:
             if self._guards.inherited:
                 self._guards.inherited -= self._clients.served_outer()
+            inner, outer = self._clients.exposed()
             try:
-                await self._guards.replace(*self._clients.exposed())
+                await self._guards.replace(inner, outer | self._in_doubt)
             except KernelError as error:
                 self._refused(error)
                 raise

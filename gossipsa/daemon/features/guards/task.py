@@ -24,6 +24,7 @@ from gossipsa.identifiers import IpNetwork
 lazy from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 lazy from gossipsa.backends.kernel.xfrm.routing.guard_tables import has_device
 lazy from gossipsa.daemon.features.guards.pool_guards import PoolGuards
+lazy from gossipsa.daemon.features.guards.unseen_moves import guard_unseen_moves
 
 
 class GuardsTask(Task):
@@ -56,19 +57,21 @@ class GuardsTask(Task):
         await nursery.start(self.networks.run)
         nursery.start_soon(self.moves.run)
         if self._has_xfrm:
-            nursery.start_soon(self._guard_pools)
+            nursery.start_soon(self._guard_ahead)
 
     def follow(self, event: IkeDaemonEvent) -> None:
         if isinstance(event, IkeDaemonStarted) and not event.obstacle:
             self._is_linked.set()
 
-    async def _guard_pools(self) -> None:
+    async def _guard_ahead(self) -> None:
         """The daemon starts without the guards' device if charon's files lack the HA link."""
         if not has_device():
             await self._is_linked.wait()
         if isinstance(kernel := self._daemon.kernel, XfrmKernel):
             await kernel.create_guard_device()
-            await PoolGuards(self._daemon, kernel).run()
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(PoolGuards(self._daemon, kernel).run)
+                nursery.start_soon(guard_unseen_moves, self._daemon, kernel, self.moves.guard_in_doubt)
 
     def with_lessor(self, event: IkeDaemonEvent) -> IkeDaemonEvent:
         """Name the other gateway from whose pool a client has its virtual IP, if there is one."""
