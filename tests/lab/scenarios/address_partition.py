@@ -91,7 +91,7 @@ def address_partition(results: Path) -> dict[str, Any]:
 
 
 def dropped_in_partition(results: Path) -> dict[str, Any]:
-    """The old gateway's charon drops a client that has moved, while it and the inner network still send there."""
+    """The old gateway's charon drops a client that has moved, while packets for it still arise there."""
     kind = ClientKind(service="lan", is_masqueraded=True, has_mobike=False)
     old = topology.GATEWAY["a"]
     with Laboratory(results, clients=1, bystanders=0, kind=kind) as lab:
