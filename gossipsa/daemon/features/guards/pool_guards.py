@@ -1,7 +1,6 @@
 """Keeps forwarded traffic to the pools off the default route.
 
-Replies can come to a gateway that does not serve their client: by a routed pool, or in a partition, where
-charon drops the IKE_SA of a client that has moved, and its policies with it.
+With a routed pool or a public address, replies can come to a gateway that has never served their client.
 """
 
 import trio

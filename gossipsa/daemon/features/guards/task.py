@@ -49,6 +49,8 @@ class GuardsTask(Task):
         )
         self._daemon, self._is_linked = daemon, trio.Event()
         self._has_xfrm = configuration.xfrm is not None
+        is_routed = configuration.address_backend.by == "route" and configuration.gateway.addresses.has_any
+        self._attracts_pools = is_routed or configuration.public_address is not None
         daemon.owned.listen(self.moves.client_changed)
         self.effects[NoteClientNetworks] = self._note
         self.topics[MESSAGES] = self.networks.hear
@@ -70,7 +72,8 @@ class GuardsTask(Task):
         if isinstance(kernel := self._daemon.kernel, XfrmKernel):
             await kernel.create_guard_device()
             async with trio.open_nursery() as nursery:
-                nursery.start_soon(PoolGuards(self._daemon, kernel).run)
+                if self._attracts_pools:
+                    nursery.start_soon(PoolGuards(self._daemon, kernel).run)
                 nursery.start_soon(guard_unseen_moves, self._daemon, kernel, self.moves.guard_in_doubt)
 
     def with_lessor(self, event: IkeDaemonEvent) -> IkeDaemonEvent:
