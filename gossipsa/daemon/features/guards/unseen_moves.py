@@ -1,9 +1,9 @@
 """Guards this gateway's clients while a gateway that it cannot see might take them over.
 
-In a partition, nobody tells the former owner of a move. Its charon drops the client's policies sooner or
-later, while the inner network still sends here. The guards must be in place by then, so they must not affect
-a client that is still served: a route guard for its virtual IPs, and for its other traffic a guard policy
-with the very selector of charon's.
+In a partition, the former owner does not learn that a client has moved. Its charon eventually drops the
+client's policies, while the inner network still sends here. The guards must be in place by then, so they must
+not affect a client that is still served. Virtual IPs get a route guard. Other traffic gets a guard policy
+with the same selector as charon's policy.
 """
 
 from collections.abc import Callable, Mapping, Set
