@@ -26,6 +26,7 @@ from gossipsa.backends.strongswan.settings import IKE_SA_TABLE_SIZE
 from gossipsa.backends.strongswan.vici.sa_listing import ListedIkeSa
 from gossipsa.backends.strongswan.vici.vici import ViciCommands, ViciConnection
 from gossipsa.backends.strongswan.vici.vici_codec import ViciArguments, ViciMessage
+from gossipsa.ipsec.security_association import IkeSpis
 
 CHARON = Path("/usr/lib/ipsec/charon")
 GATEWAY_ADDRESS = "10.255.0.1"
@@ -174,10 +175,16 @@ class RealCharon:
         finally:
             commands.close()
 
+    async def start_ike_rekey(self, connection: str) -> set[IkeSpis]:
+        """Rekey by ID, and return the old SPIs. By name, charon's search can also find the new IKE_SA."""
+        old = [each for each in await self.ike_sas() if each.connection == connection]
+        for each in old:
+            await self.request("rekey", {"ike-id": each.unique_id})
+        return {each.spis for each in old}
+
     async def rekey_ike_sa(self, connection: str) -> None:
         """Wait for the old IKE_SA's deletion: HA messages announce the new one before the peer has it."""
-        old = {each.spis for each in await self.ike_sas() if each.connection == connection}
-        await self.request("rekey", {"ike": connection})
+        old = await self.start_ike_rekey(connection)
 
         async def is_replaced() -> bool:
             return old.isdisjoint(each.spis for each in await self.ike_sas())

@@ -815,7 +815,7 @@ async def test_a_rekey_that_overtakes_a_deletion_leaves_no_ike_sa(
         await connect(client, 0)
         name, _ = await follower.only_client()
         gateway.freeze()
-        await client.request("rekey", {"ike": "c0"})
+        await client.start_ike_rekey("c0")
         await follower.until(lambda: follower.daemon_events[-1] == IkeDaemonStopped(is_hung=True))
         await follower.charon.forget_clients([name])
         gateway.process.send_signal(signal.SIGCONT)
@@ -868,7 +868,7 @@ async def test_our_own_restart_finds_the_clients_again(gateway: RealCharon, clie
         recalled = [ImportClient(client=name, state=state) for name, state in follower.states.items()]
 
     # While nobody reads, one client rekeys and the other goes.
-    await client.request("rekey", {"ike": "c0"})
+    await client.start_ike_rekey("c0")
     await client.request("terminate", {"ike": "c1"})
     gone = recalled[1]
 

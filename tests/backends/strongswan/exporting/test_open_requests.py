@@ -80,7 +80,7 @@ async def test_radius_disconnect_request_ends_a_sleepers_session(gateway, client
 async def test_rekey_of_the_ike_sa_completes_in_spite_of_a_repair(gateway, client, sees_response_first):
     async with with_sleeper(gateway, client) as (follower, name):
         before = follower.state.ike_sa.spis
-        await gateway.request("rekey", {"ike": "rw"})
+        await gateway.start_ike_rekey("rw")
         await follower.until(lambda: "retransmit 1" in gateway.log)
         if sees_response_first:
             response = before.initiator + before.responder + bytes.fromhex("2e202428 00000000 0000001c")

@@ -65,7 +65,7 @@ async def test_client_that_refuses_a_rekey_keeps_its_keys_until_it_is_disconnect
         assert listed.inbound_spi == before.children[0].inbound_spi
 
         # A new IKE_SA keeps the CHILD_SA's keys. Closing the IKE_SA removes them.
-        await gateway.request("rekey", {"ike": "rw"})
+        await gateway.start_ike_rekey("rw")
         await follower.until(lambda: follower.state.ike_sa.spis != before.ike_sa.spis)
         assert follower.state.children == before.children
         await gateway.request("terminate", {"ike": "rw", "timeout": "-1"})
