@@ -100,6 +100,7 @@ class UnseenMoves:
         self._sites: dict[Destination, ClientRoute] = {}
         """Those whose tunnel has gone. They are guarded as after a known move."""
         self._outer_until_s: dict[Match, float] = {}
+        self._policies: Set[Match] = frozenset()
         self._review_s = 0.0
 
     def client_changed(self, change: OwnedClientChanged) -> None:
@@ -128,12 +129,14 @@ class UnseenMoves:
             await self._review(now_s)
 
     async def _read(self, states: Mapping[ClientId, ClientState]) -> None:
-        ids = [sa for state in states.values() for sa in policies_of(state)]
+        policies = {client: policies_of(state) for client, state in states.items()}
+        ids = [sa for each in policies.values() for sa in each]
         scopes = await self._kernel.scopes_of(ids) if ids else {}
         for client, state in states.items():
             leased = [each for each in state.ike_sa.virtual_addresses if each != state.ike_sa.remote.address]
             self._addresses.add(map(host_prefix, leased))
-            if self._unread.get(client) is not state or (tunnels := _tunnels_of(state, scopes)) is None:
+            tunnels = _tunnels_of(state, policies[client], scopes)
+            if tunnels is None or self._unread.get(client) is not state:
                 continue
             del self._unread[client]
             before = self._served.pop(client, None)
@@ -157,20 +160,28 @@ class UnseenMoves:
         self._outer_until_s = {
             it: s for it, s in self._outer_until_s.items() if now_s < s and it not in outer
         }
+        policies = {match for each in served for match in each.policies}.union(self._outer_until_s)
+        self._replace_policies(policies.union(self._policies))
         await self._kernel.end_departures(back)
         for error in await self._kernel.guard_departing([*self._sites.values()]) if self._sites else ():
             if error is not None:
                 self._review_s = 0.0
                 raise error
-        self._set_policies({match for each in served for match in each.policies}.union(self._outer_until_s))
+        self._replace_policies(policies)
+
+    def _replace_policies(self, policies: Set[Match]) -> None:
+        self._policies = policies
+        self._set_policies(policies)
 
 
-def _tunnels_of(state: ClientState, scopes: Mapping[SaId, Scope]) -> _Tunnels | None:
+def _tunnels_of(
+    state: ClientState, policies: Mapping[SaId, list[Match]], scopes: Mapping[SaId, Scope]
+) -> _Tunnels | None:
     """None until the kernel has the SAs.
 
     A policy with a mark or an interface gets no guard, which would drop packets before they get either.
     """
-    if not (policies := policies_of(state)):
+    if not policies:
         return _Tunnels(frozenset(), frozenset(), ())
     if not policies.keys() <= scopes.keys():
         return None

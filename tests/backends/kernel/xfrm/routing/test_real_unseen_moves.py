@@ -1,19 +1,24 @@
 """The guards of clients that may have moved unseen, on a real kernel."""
 
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
+import trio
 from msgspec.structs import replace
 
 from gossipsa.backends.reconciler.client_parts import outbound_id
 from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause
+from gossipsa.daemon.features.guards import unseen_moves
 from gossipsa.daemon.features.guards.absent_clients import CLIENT_LINGER_S
-from gossipsa.daemon.features.guards.unseen_moves import UnseenMoves
+from gossipsa.daemon.features.guards.unseen_moves import UnseenMoves, guard_unseen_moves
+from gossipsa.errors import KernelError
 from tests.backends.kernel.rigs import run
 from tests.backends.kernel.samples import CLIENT, GATEWAY, INNER, selector
 from tests.backends.kernel.xfrm.routing.test_real_guard_tables import POOL, having
 from tests.backends.kernel.xfrm.routing.test_real_move_guards import L2TP_PORT, OFFICE, l2tp, sends
 from tests.backends.kernel.xfrm.spd.test_real_policies import forwards
+from tests.backends.strongswan.real_charon import eventually
 from tests.daemon.features.guards.test_absent_clients import ONE, OTHER, client_state
 
 SITE = client_state(OFFICE, selector(str(INNER)))
@@ -56,6 +61,42 @@ async def test_virtual_ip_outside_any_pool_is_guarded_until_the_doubt_ends(real_
     assert run("ip rule") == rules
 
 
+async def test_guards_begin_when_a_gateway_goes_missing_and_end_after_its_return(
+    real_policy_rig, monkeypatch
+):
+    monkeypatch.setattr(unseen_moves, "_LOOK_S", 0.01)
+    monkeypatch.setattr(unseen_moves, "CLIENT_LINGER_S", 0.5)
+    state = replace(SITE, ike_sas=(replace(SITE.ike_sa, virtual_addresses=(INNER,)),))
+    missing = ["has left"]
+    daemon = SimpleNamespace(
+        missing_gateways=lambda: missing,
+        inspection=SimpleNamespace(has_left=lambda name: name == "has left"),
+        owned=SimpleNamespace(
+            records=lambda: [SimpleNamespace(client=ONE, state=state)], listening=nullcontext
+        ),
+        is_moving_clients=lambda: False,
+        note_unrepaired=lambda kind, problem: None,
+    )
+
+    async def is_guarded():
+        return not forwards(INNER)
+
+    async def is_open():
+        return forwards(INNER)
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(guard_unseen_moves, daemon, real_policy_rig.kernel, lambda _: None)
+        await trio.sleep(0.1)
+        assert forwards(INNER)
+        missing.append("is cut off")
+        await eventually(is_guarded)
+        await trio.sleep(0.7)
+        assert not forwards(INNER)
+        missing.clear()
+        await eventually(is_open)
+        nursery.cancel_scope.cancel()
+
+
 async def test_site_is_guarded_once_it_has_its_sa(real_rig):
     doubt = Doubt(real_rig, SITE)
     await doubt.update()
@@ -72,6 +113,20 @@ async def test_dropped_site_is_reached_only_by_a_specific_route(real_rig):
     assert not forwards(INNER)
     with having("route", f"{POOL} via {CLIENT}"):
         assert forwards(INNER)
+
+
+async def test_refused_route_guard_keeps_the_policies_and_delays_no_other_client(real_rig, monkeypatch):
+    async def refuse(routes, lasting):
+        return (KernelError("refused"),) * len(routes)
+
+    doubt = await served(real_rig, SITE)
+    of_site = doubt.policies
+    monkeypatch.setattr(real_rig.kernel.departure_routes, "guard", refuse)
+    doubt.change(OwnershipCause.DISCONNECTED)
+    doubt.change(OwnershipCause.CONNECTED, l2tp(), OTHER)
+    with pytest.raises(KernelError):
+        await doubt.update()
+    assert doubt.policies > of_site
 
 
 async def test_site_that_has_reauthenticated_gets_no_route_guard(real_rig):
