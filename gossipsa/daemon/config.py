@@ -268,6 +268,11 @@ class Configuration:
     keeps making progress takes more than 80 s. With 0, nothing is moved, and charon disconnects its
     clients."""
 
+    @property
+    def is_routed(self) -> bool:
+        """True if this gateway can hold a service address that its routing daemon announces."""
+        return self.xfrm is not None and self.address_backend.by == "route" and self.gateway.addresses.has_any
+
     def keyring(self, *, unix_s: int) -> Keyring:
         """Reads private key, identity and trust list.
 

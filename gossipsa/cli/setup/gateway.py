@@ -63,7 +63,7 @@ from gossipsa.cli.setup.verification import verify_mesh, with_other_groups
 from gossipsa.config_files.input_files import path_exists
 from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.daemon.doctor.charon_checks import check_known_crash
-from gossipsa.daemon.features.routed.checks import check_routing, is_routed
+from gossipsa.daemon.features.routed.checks import check_routing
 from gossipsa.daemon.state.state_files import read_gateways
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.key_files import take_text
@@ -252,7 +252,7 @@ class GatewaySetup:
             yield from failover_warnings(survey)
         if self._identity is not None:
             return
-        if is_routed(planned) and not self._labels.site:
+        if planned.is_routed and not self._labels.site:
             yield (
                 "this gateway has no site, so all copies of a client could be in the same data centre. Add "
                 "--site NAME now: changing it later means joining again."

@@ -16,7 +16,6 @@ from gossipsa.cli.setup.strongswan_edits import ATTR
 from gossipsa.cli.setup.terminal import say
 from gossipsa.config_files.config_table import parse_endpoint, read_toml
 from gossipsa.daemon.config import Configuration
-from gossipsa.daemon.features.routed.checks import is_routed
 from gossipsa.identifiers import IpNetwork
 from gossipsa.wire.enrolment_key import make_enrolment_key
 from gossipsa.wire.identity import SERIAL_BYTES
@@ -98,7 +97,7 @@ def _shared_settings(configuration: Configuration) -> Iterator[Setting]:
         yield "addresses", "takes", list(map(str, takes))
     if groups := configuration.address_backend.group:
         yield "addresses", "group", group_tables(groups)
-    if is_routed(configuration) and configuration.track.routes:
+    if configuration.is_routed and configuration.track.routes:
         # They show that a gateway can announce the addresses. One without them would always look healthy.
         yield "track", "routes", list(map(str, configuration.track.routes))
     written = read_toml(configuration.file)

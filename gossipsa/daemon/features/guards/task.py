@@ -49,8 +49,7 @@ class GuardsTask(Task):
         )
         self._daemon, self._is_linked = daemon, trio.Event()
         self._has_xfrm = configuration.xfrm is not None
-        is_routed = configuration.address_backend.by == "route" and configuration.gateway.addresses.has_any
-        self._attracts_pools = is_routed or configuration.public_address is not None
+        self._attracts_pools = configuration.is_routed or configuration.public_address is not None
         daemon.owned.listen(self.moves.client_changed)
         self.effects[NoteClientNetworks] = self._note
         self.topics[MESSAGES] = self.networks.hear

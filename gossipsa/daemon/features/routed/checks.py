@@ -8,15 +8,9 @@ lazy from gossipsa.daemon.config import Configuration
 _SEE = "(docs/deployments/two-data-centres.md)"
 
 
-def is_routed(configuration: Configuration) -> bool:
-    """True if this gateway can hold a service address that its routing daemon announces."""
-    has_method = configuration.xfrm is not None and configuration.address_backend.by == "route"
-    return has_method and configuration.gateway.addresses.has_any
-
-
 def check_routing(configuration: Configuration) -> Iterator[Finding]:
     """Report what would leave clients without traffic while every gateway looks healthy."""
-    if not is_routed(configuration):
+    if not configuration.is_routed:
         return
     assert configuration.xfrm is not None
     if not (configuration.track.routes or configuration.track.command):

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from gossipsa.daemon.features.feature import Feature
-from gossipsa.daemon.features.routed.checks import check_routing, is_routed
+from gossipsa.daemon.features.routed.checks import check_routing
 from gossipsa.findings import Outcome
 lazy from gossipsa.daemon.config import Configuration
 lazy from gossipsa.daemon.doctor.charon_facts import CharonFacts
@@ -15,7 +15,7 @@ class RoutedFeature(Feature):
     title = "Routed addresses"
 
     def task(self, configuration: Configuration) -> OpenTask | None:
-        return RoutedTask if is_routed(configuration) and configuration.public_address is None else None
+        return RoutedTask if configuration.is_routed and configuration.public_address is None else None
 
     def check_gateway(self, configuration: Configuration, charon: CharonFacts | None) -> Iterable[Outcome]:
         return check_routing(configuration)
