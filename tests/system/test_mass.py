@@ -30,4 +30,5 @@ def test_a_stop_that_cannot_finish_its_drain_says_so_and_ends_no_session(run_sce
 
 
 def test_nothing_walks_all_clients_in_one_turn_on_an_ordinary_day(run_scenario):
-    assert run_scenario("timed_walks", timeout_s=900) == {"watched": 2, "walks": []}
+    found = run_scenario("timed_walks", timeout_s=900)
+    assert (found["watched"], found["walks"]) == (2, [])

@@ -4,6 +4,7 @@ from collections.abc import Callable, Set
 
 import trio
 
+from gossipsa.backends.strongswan.exporting.client_table import ClientTable
 from gossipsa.backends.strongswan.exporting.follower import CharonFollower
 from gossipsa.core.model.ike_daemon import Unreported
 from gossipsa.identifiers import ClientId
@@ -29,10 +30,11 @@ class UnreportedClients:
     def look(self) -> None:
         """Note whether reports are waiting. Call this before passing further ones to the core."""
         follower = self._follower
-        if follower is None or not (
-            follower.unread.is_behind or follower.outbox.is_behind or self._waiting()
-        ):
+        if follower is None:
+            return
+        if not (follower.unread.is_behind or follower.outbox.is_behind or self._waiting()):
             self._since_s = None
+            self._forget_known(follower.table)
         elif self._since_s is None:
             self._since_s = trio.current_time()
 
@@ -40,5 +42,9 @@ class UnreportedClients:
         self.look()
         if self._follower is None or self._since_s is None:
             return Unreported()
-        queued = sum(client not in self._known for client in self._follower.table.clients())
+        self._forget_known(self._follower.table)
+        queued = len(self._follower.table.newcomers)
         return Unreported(queued + self._follower.unread.clients, trio.current_time() - self._since_s)
+
+    def _forget_known(self, table: ClientTable) -> None:
+        table.newcomers = {client for client in table.newcomers if client not in self._known}

@@ -19,7 +19,7 @@ async def test_clients_are_counted_at_each_stage_of_a_backlog(nursery, autojump_
         return 10
 
     follower = SimpleNamespace(
-        table=SimpleNamespace(client_count=3, clients=lambda: "abc"),
+        table=SimpleNamespace(client_count=3, newcomers={*"abc"}),
         ikev1=SimpleNamespace(peers=()),
         session=SimpleNamespace(listing=SimpleNamespace(established_count=established_count)),
         outbox=EventOutbox(),
@@ -28,6 +28,7 @@ async def test_clients_are_counted_at_each_stage_of_a_backlog(nursery, autojump_
     unreported = UnreportedClients(follower, known={"a"}, waiting=queue.__len__)
     nursery.start_soon(follower.unread.run)
     assert unreported() == (2, 0)
+    assert follower.table.newcomers == {"b", "c"}, "known clients are not looked at again"
     follower.unread.note_reading(64, is_complete=False)
     await trio.sleep(1)
     assert unreported() == (9, 1)

@@ -140,6 +140,7 @@ class ClientTable:
 
     Attributes:
         revision: rises with each change of a client, except those of message IDs that charon reports.
+        newcomers: the clients that were added, until their reader takes them out.
     """
 
     def __init__(self, *, limits: TableLimits | None = None) -> None:
@@ -152,6 +153,7 @@ class ClientTable:
         self._half_open: dict[IkeSpis, _HalfOpen] = {}
         self._waiting: dict[ClientId, int] = {}
         self.revision = 0
+        self.newcomers: set[ClientId] = set()
         self.neglected: Counter[Neglected] = Counter()
         self._handlers: dict[MessageType, Callable[[IkeSpis, HaMessage, int], tuple[ClientEvent, ...]]] = {
             MessageType.IKE_ADD: self._ike_add,
@@ -297,6 +299,7 @@ class ClientTable:
             uncarried={child.inbound_spi: child for child in state.uncarried},
         )
         self._clients[client] = adopted
+        self.newcomers.add(client)
         self._touch(adopted)
         for spis in adopted.sas:
             self._by_spis[spis] = adopted
@@ -488,6 +491,7 @@ class ClientTable:
                 sa = msgspec.structs.replace(sa, is_sk_d_known=False)
             client = _Client(id=self._free_id(sa.spis), sas={sa.spis: sa}, current=sa.spis)
             self._clients[client.id] = client
+            self.newcomers.add(client.id)
         else:
             assert half_open.replaces is not None
             if not sa.virtual_addresses:
@@ -615,6 +619,7 @@ class ClientTable:
 
     def _remove(self, client: _Client) -> None:
         del self._clients[client.id]
+        self.newcomers.discard(client.id)
         self._index(client, ())
         self._waiting.pop(client.id, None)
         for spis in client.sas:

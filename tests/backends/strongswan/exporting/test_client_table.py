@@ -653,6 +653,10 @@ class AnySequenceOfMessages(RuleBasedStateMachine):
         assert self.known == {client: self.table.state(client) for client in self.table.clients()}
 
     @invariant()
+    def newcomers_are_all_clients_until_they_are_read(self) -> None:
+        assert self.table.newcomers == self.known.keys()
+
+    @invariant()
     def stays_bounded_and_every_child_has_its_ike_sa(self) -> None:
         assert self.table.client_count <= LIMITS.clients_max
         seen: set[IkeSpis] = set()
