@@ -45,6 +45,7 @@ def config(tmp_path: Path) -> Path:
 @pytest.fixture
 def operator(tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Operator:
     monkeypatch.setenv("STRONGSWAN_CONF", str(tmp_path / "strongswan.conf"))
+    monkeypatch.setattr(drop_ins, "SYSTEMD_SETTINGS", tmp_path / "systemd")
     made = Operator(tmp_path, capsys)
     assert made.type("authority", "init", *made.authority, "--mesh", "m", "--no-passphrase") == 0
     return made

@@ -14,6 +14,7 @@ from gossipsa.backends.strongswan.files.configuration_file import find_file
 from gossipsa.cli.command_parser import describe
 from gossipsa.cli.common.advice import advise
 from gossipsa.cli.common.asking import CONFIG_FILE, add_config
+from gossipsa.cli.enrolment.precautions import add_precautions, missing_spi_range
 from gossipsa.cli.setup.plan.options import SetupOptions
 from gossipsa.cli.setup.plan.plan import FilePlan, Plan, can_write, read_if_present
 from gossipsa.cli.setup.plan.plan_view import (
@@ -28,6 +29,7 @@ from gossipsa.cli.setup.plan.planner import make_plan
 from gossipsa.cli.setup.plan.pool_plan import parse_pool
 from gossipsa.cli.setup.plan.survey import survey_host
 from gossipsa.cli.setup.plan.toml_edit import parse_setting
+from gossipsa.cli.setup.precautions import plan_drop_ins
 from gossipsa.config_files.config_table import parse_endpoint
 from gossipsa.config_files.input_files import path_exists
 from gossipsa.config_files.seeds import MESH_PORT
@@ -137,10 +139,7 @@ def wanted_labels(arguments: argparse.Namespace) -> Labels:
 
 def configure_host(arguments: argparse.Namespace) -> bool:
     """Write the configuration of gossipsa and charon, as `init` does. Returns True if gossipsa's changed."""
-    options = setup_options(arguments)
-    survey = survey_host(options.vici)
-    advise_survey(survey)
-    plan, _ = make_plan(survey, options)
+    plan, _ = _plan(setup_options(arguments))
     _apply(plan)
     advise_warnings(plan.warnings)
     advise_suggestions(plan.suggestions)
@@ -153,16 +152,15 @@ def _init(arguments: argparse.Namespace) -> None:
     options = setup_options(arguments)
     joined, requested = _earlier_labels(options.config)
     labels = _labels(arguments, joined or requested)
-    survey = survey_host(options.vici)
-    advise_survey(survey)
-    plan, planned = make_plan(survey, options)
+    plan, planned = _plan(options)
     if arguments.dry_run:
-        for each in plan.files:
+        for each in (*plan.files, *plan.precautions, *missing_spi_range(planned)):
             advise_file(each, is_dry_run=True)
             if each.is_changed:
                 print(dry_run_text(each))
     else:
         _apply(plan)
+        add_precautions(missing_spi_range(planned))
         print(_request(load_configuration(options.config), labels))
     advise_warnings(plan.warnings)
     advise_suggestions(plan.suggestions)
@@ -171,6 +169,14 @@ def _init(arguments: argparse.Namespace) -> None:
         advise_steps(steps)
     if arguments.dry_run:
         advise("dry run: nothing was written")
+
+
+def _plan(options: SetupOptions) -> tuple[Plan, Configuration]:
+    survey = survey_host(options.vici)
+    advise_survey(survey)
+    plan, planned = make_plan(survey, options)
+    plan_drop_ins(plan, survey.settings, planned)
+    return plan, planned
 
 
 def _apply(plan: Plan) -> None:
@@ -182,6 +188,7 @@ def _apply(plan: Plan) -> None:
         if each in changed:
             each.write()
         advise_file(each, is_dry_run=False)
+    add_precautions(plan.precautions)
 
 
 def _with_enrolment(plan: Plan, planned: Configuration, *, is_member: bool) -> list[str]:

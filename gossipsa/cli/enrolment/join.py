@@ -18,6 +18,7 @@ from gossipsa.backends.services import (
 from gossipsa.cli.command_parser import describe
 from gossipsa.cli.common.advice import advise, date
 from gossipsa.cli.common.asking import add_config, ask_summary
+from gossipsa.cli.enrolment.precautions import add_precautions, missing_spi_range
 from gossipsa.cli.setup.plan.options import SetupOptions
 from gossipsa.cli.setup.plan.plan import FilePlan, read_if_present
 from gossipsa.cli.setup.plan.plan_view import advise_steps, advise_warnings
@@ -122,6 +123,7 @@ def install_and_start(
         start_gossipsa()
     if configuration.gateway.addresses.own and has_systemd(ADDRESSES_UNIT):
         enable(ADDRESSES_UNIT)
+    add_precautions(missing_spi_range(configuration))
     _prepare_charon(configuration, may_restart=True, may_interrupt=options.restart_charon)
     if not options.no_wait:
         wait_for_others(options.config, invitation, configuration.gateway.mesh_endpoint)

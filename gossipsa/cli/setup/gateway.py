@@ -348,7 +348,8 @@ class GatewaySetup:
         plan, planned = self._plan(survey, mesh)
         if self._spi_range not in ("", shown_range):
             say(f"To avoid the other gateways' ranges, this one takes the SPIs {self._spi_range}.")
-        write_precautions(plan.precautions, self._backup)
+        for warning in write_precautions(plan.precautions, lambda each: self._backup.write([each])):
+            say(f"warning: {warning}")
         if configuration.charon is None:
             return None
         for name, network in self._pools.items() - shown.items():

@@ -5,7 +5,7 @@ program concerned.
 """
 
 import hashlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -16,7 +16,6 @@ from gossipsa.cli.setup.plan.charon_plan import own_file
 from gossipsa.cli.setup.plan.plan import Change, FilePlan, Plan, read_if_present
 from gossipsa.cli.setup.plan.settings_edit import set_setting
 from gossipsa.cli.setup.plan.survey import HostSurvey
-from gossipsa.cli.setup.terminal import say
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.drop_ins import DropIn, present_drop_ins
 from gossipsa.daemon.doctor.host_facts import read_offload_modules
@@ -116,15 +115,18 @@ def _at_start_of(program: str) -> str:
     return f"when {program} next starts"
 
 
-def write_precautions(files: Iterable[FilePlan], backup: Backup) -> None:
-    """A file that cannot be written does not stop the setup. Raises GossipsaError if systemd fails."""
+def write_precautions(files: Iterable[FilePlan], write: Callable[[FilePlan], None]) -> list[str]:
+    """Return a warning for each file that cannot be written. Raises GossipsaError if systemd fails."""
+    warnings = []
     for each in files:
         try:
-            backup.write([each])
+            write(each)
         except ConfigurationError as error:
-            say(f"warning: a precaution is missing: {error}.")
+            warnings.append(f"a precaution is missing: {error}.")
+            continue
         if each.file.parent.match("*.service.d"):
             services.reload_units()
+    return warnings
 
 
 def own_drop_ins() -> list[Path]:

@@ -5,8 +5,8 @@ import re
 
 import pytest
 
-from gossipsa.cli.setup.backup import Backup
 from gossipsa.cli.setup.plan.options import SetupOptions
+from gossipsa.cli.setup.plan.plan import FilePlan
 from gossipsa.cli.setup.plan.planner import make_plan
 from gossipsa.cli.setup.plan.restart import why_restart
 from gossipsa.cli.setup.plan.survey import survey_host
@@ -48,6 +48,11 @@ def test_an_existing_gateway_gets_its_range_without_a_restart(gateway):
     assert examine(gateway.configuration, is_running=True).digest.spi_range in SLICES
 
 
+def test_init_guesses_no_range_before_the_gateway_has_joined(gateway):
+    gateway.init()
+    assert configured_range(gateway.settings) is None
+
+
 def test_a_joining_gateway_gets_another_range(gateway):
     printed = run(gateway, FIRST)
     first = configured_range(gateway.settings)
@@ -86,7 +91,7 @@ def plan_again(gateway, others):
     survey = survey_host()
     plan, _ = make_plan(survey, SetupOptions(config=gateway.config))
     plan_spi_range(plan, survey, "a", others)
-    write_precautions(plan.precautions, Backup(gateway.config))
+    assert not write_precautions(plan.precautions, FilePlan.write)
 
 
 def test_the_ranges_of_a_growing_mesh_raise_no_warning():

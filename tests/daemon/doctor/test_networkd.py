@@ -175,7 +175,8 @@ def _main(configuration, files):
     def set_up():
         plan = Plan()
         plan_drop_ins(plan, {}, configuration)
-        write_precautions(plan.precautions, Backup(configuration.file))
+        backup = Backup(configuration.file)
+        assert not write_precautions(plan.precautions, lambda each: backup.write([each]))
 
     def without_file():
         Path(NETWORK).unlink()

@@ -38,6 +38,12 @@ _SSH_OPTIONS = (
     "-o ControlMaster=auto -o ControlPersist=1h"
 )
 _RECAP = re.compile(r"^(\w+) +: ok=\d+ +changed=(\d+)", re.MULTILINE)
+_WITHOUT_PRECAUTIONS = (
+    "cd /etc/strongswan.d && cp -p gossipsa.conf /tmp && sed -i '/spi_m\\|SPIs/d' gossipsa.conf && "
+    "touch -r /tmp/gossipsa.conf gossipsa.conf && rm /etc/systemd/system/*.d/zz-gossipsa.conf && "
+    "systemctl daemon-reload"
+)
+"""Leaves a gateway as the previous release has set it up."""
 _CLOUD_CONFIG = """
 # Only the local seed directory: cloud-init must not look for a metadata service.
 datasource_list: [NoCloud]
@@ -130,6 +136,7 @@ class Rollout:
     def upgrade(self) -> None:
         """Under traffic, upgrade and change a setting, with an enrolment key in place of the authority."""
         self._key = self._enrolment_key()
+        self._operator.type(self._fleet[-1].name, _WITHOUT_PRECAUTIONS).check_returncode()
         variables = {
             "gossipsa_package": str(self._upgrade),
             "gossipsa_settings": {"replication.replicas": 3},
