@@ -72,7 +72,7 @@ class _TimedCore:
 
     def __init__(self, core: Gateway) -> None:
         self._core = core
-        self.next_deadline_ns = core.next_deadline_ns
+        self.next_deadline_ns, self.can_wait = core.next_deadline_ns, core.can_wait
         self.longest_ns = 0
         self._read_ns = 0
         self._cpu_ns = 0
