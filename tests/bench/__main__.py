@@ -8,7 +8,6 @@
     python -m tests.bench takeover [--clients 100,1000,10000] [--takers 1,2,4]
     python -m tests.bench asking [--only PATTERN]
     python -m tests.bench sim simmesh [--full]
-    python -m tests.bench compiled
 
 failover: gossipsa against a VRRP pair and reconnection. Needs Debian's `keepalived`.
 mass: failovers and an ordinary day of a pair with thousands of clients, against plain strongSwan.
@@ -28,7 +27,6 @@ connections: replicating and writing connection tracking entries. Needs root and
 netlink: gossipsa's own netlink encoders and decoders, against pyroute2's.
 sim: the speed of the simulator, with whole gateways and clients.
 simmesh: membership in simulated meshes over many sites, and Lifeguard's experiment.
-compiled: the core compiled by mypyc, against the same source in Python. Needs gcc and Debian's python3-dev.
 
 The first nine need root. Raw results stay in the directory of results. If a table fails, the others still
 run, and the exit status is 1.
@@ -52,7 +50,6 @@ from sim.mesh.experiment import SIZES
 from sim.mesh.tables import BENCH_SIZES, tables
 from tests.bench import beside_charon, failover, mass, move_or_connect
 from tests.bench.asking.table import asking_table
-from tests.bench.compiled import compiled_table
 from tests.bench.connections import connections_table
 from tests.bench.faults import faults_table
 from tests.bench.mesh import beside_serf
@@ -219,10 +216,6 @@ def _simulator(options: argparse.Namespace) -> Iterator[Table]:
     yield speed_table(SPEED_SIZES_FULL if options.full else SPEED_SIZES)
 
 
-def _compiled(options: argparse.Namespace) -> Iterator[Table]:
-    yield compiled_table()
-
-
 def _simulated_mesh(options: argparse.Namespace) -> Iterator[Table]:
     return tables(sizes=SIZES if options.full else BENCH_SIZES, full=options.full)
 
@@ -246,7 +239,6 @@ _TABLES: dict[str, Callable[[argparse.Namespace], Iterator[Table]]] = {
     "netlink": _netlink,
     "sim": _simulator,
     "simmesh": _simulated_mesh,
-    "compiled": _compiled,
 }
 
 
