@@ -41,6 +41,7 @@ _IN_CI = {
     ("redirect", 2, "phone"): "crash",
     ("redirect", 3, "busy"): "crash pause",
     ("route", 2, "busy"): "crash drain",
+    ("route", 2, "phone"): "target-pause",
     ("route", 3, "phone"): "long-hang",
     ("tickets", 2, "busy"): "crash drain pause",
 }

@@ -46,6 +46,7 @@ class AddressPlaces(AddressComponent):
         self._can_take = can_take
         self._now_ns = 0
         self._unheard_until_ns: dict[GatewayName, int] = {}
+        self._all_unheard_until_ns = 0
         self.is_in_one_place = False
         self.has_predecessor = False
         self.route_generations = 0
@@ -138,8 +139,16 @@ class AddressPlaces(AddressComponent):
     def gateway_returned(self, name: GatewayName, *, now_ns: int) -> None:
         self._unheard_until_ns[name] = now_ns + _ADVERTISED_NS
 
+    def stalled(self) -> None:
+        """Distrust what was known before a stall. Any gateway may have taken an address meanwhile."""
+        self._all_unheard_until_ns = self._now_ns + _ADVERTISED_NS
+        # mark: packets-from-a-stall-ignored
+        self.paths.stalled()
+
     def has_missing_standby(self, address: IpAddress) -> bool:
-        """True if a gateway may hold the address unnoticed: it is suspected, dead, or only just back."""
+        """True if a gateway may hold the address unnoticed: it is suspected or dead, or we have just met."""
+        if self._now_ns < self._all_unheard_until_ns:
+            return True
         peers, unheard = self._peers, self._unheard_until_ns
         known = (name for name in self._standbys.able(address) if peers.instance(name) is not None)
         return not all(

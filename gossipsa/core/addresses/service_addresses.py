@@ -240,8 +240,7 @@ class ServiceAddresses(AddressComponent):
     def resume(self, now_ns: int) -> None:
         """Begin the first run after a stall, during which other gateways may have taken the addresses."""
         self.advance(now_ns)
-        # mark: packets-from-a-stall-ignored
-        self.paths.stalled()
+        self.places.stalled()
 
     def ike_daemon_changed(self, *, has_clients: bool = False) -> None:
         """Handle a start or stop of the IKE daemon.
