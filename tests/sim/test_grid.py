@@ -42,7 +42,7 @@ _IN_CI = {
     ("redirect", 3, "busy"): "crash pause",
     ("route", 2, "busy"): "crash drain",
     ("route", 2, "phone"): "target-pause",
-    ("route", 3, "phone"): "long-hang",
+    ("route", 3, "phone"): "long-hang cutoff",
     ("tickets", 2, "busy"): "crash drain pause",
 }
 """The faults that are not marked `long`, by method, gateways and client."""

@@ -25,7 +25,7 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.packed_record import PackedRecord
-from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayInstance
+from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayInstance, GatewayName
 from gossipsa.ipsec.lanes import NumberRange
 from gossipsa.ipsec.security_association import MESSAGE_ID_MAX, ClientState, IkeSa, IkeSpis, SaCounters
 
@@ -522,6 +522,11 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
         self.in_ownership = self.ike_window = None
         self.evidence = OwnershipEvidence()
         self.installed.end_ownership()
+
+    def end_redirect_of(self, owners: tuple[GatewayName, ...]) -> None:
+        """Forget the redirect of a gateway that has owned the client since. Its success is not reported."""
+        if self.open_redirect is not None and self.open_redirect.redirector.gateway in owners:
+            self.open_redirect = None
 
     def take_ended_redirect(self) -> ForeignRedirect | None:
         foreign, self.ended_redirect = self.ended_redirect, None

@@ -236,6 +236,8 @@ class Installs(FailoverComponent):
         if attempt.may_be_overtaken:
             former += self._peers.live()
         self._contexts.own(taken, former=former)
+        if record.owner != self._me.gateway:
+            context.end_redirect_of((record.owner, *record.former_owners))
         context.owned.in_use = dict(attempt.ranges)
         usable = attempt.ranges.keys() - context.installed.expired
         context.installed.unusable = frozenset(key.outbound_spi for key in record.keys) - usable
