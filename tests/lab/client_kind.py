@@ -33,6 +33,7 @@ class ClientKind:
         has_mobike: all of them follow their gateway to another address; else every second one does not.
         installs_routes: the gateways' charons make routes to clients, as they do by default.
         has_large_pools: the gateways' charons have the routing settings that `setup` writes for large pools.
+        has_ike_rekeys: the gateways' connection has a `rekey_time`.
     """
 
     outside: int = 4
@@ -46,6 +47,7 @@ class ClientKind:
     has_mobike: bool = True
     installs_routes: bool = True
     has_large_pools: bool = False
+    has_ike_rekeys: bool = True
 
     @property
     def has_ipv6(self) -> bool:

@@ -57,6 +57,7 @@ class Crowd:
             state.ike_sa.spis.initiator: Client(client=client, state=state) for client, state in self._states
         }
         self._udp = socket_in(topology.CLIENT.name, _open)
+        self._has_ended = threading.Event()
         self._thread = threading.Thread(target=self._answer, daemon=True)
 
     def __enter__(self) -> Crowd:
@@ -66,6 +67,8 @@ class Crowd:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
+        self._has_ended.set()
+        self._thread.join()
         self._udp.close()
 
     def connect(self, node: GossipsaNode) -> None:
@@ -89,8 +92,11 @@ class Crowd:
 
     def _answer(self) -> None:
         spi = slice(len(NON_ESP_MARKER), len(NON_ESP_MARKER) + IKE_SPI_BYTES)
-        while True:
-            data, (host, port) = self._udp.recvfrom(2_048)
+        while not self._has_ended.is_set():
+            try:
+                data, (host, port) = self._udp.recvfrom(2_048)
+            except TimeoutError:
+                continue
             client = self._clients.get(data[spi])
             answer = client and client.receive(data, source=Endpoint(IPv4Address(host), port), now_ns=0)
             if answer:
@@ -116,6 +122,7 @@ def _offer(admin: Path, clients: Sequence[tuple[ClientId, ClientState]]) -> None
 def _open() -> socket.socket:
     udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     udp.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _BUFFER_BYTES)
+    udp.settimeout(1)
     udp.bind((str(_CLIENTS_AT.address), _CLIENTS_AT.port))
     return udp
 

@@ -228,6 +228,7 @@ def gateway_charon(
 connections {{
     {CONNECTION} {{
         local_addrs = {",".join(_local_addresses(gateway, kind))}
+        {"" if kind.has_ike_rekeys else "rekey_time = 0"}
         pools = {"marks" if has_ha_pool else ",".join(name for name, _ in leases)}
         proposals = {IKE_PROPOSAL}
         local {{

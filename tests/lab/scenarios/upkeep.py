@@ -19,6 +19,8 @@ _TIMEOUT_S = 900.0
 _LOOK_S = 0.5
 _NEVER_MS = 3_600_000
 """Until keys are replaced: that would be counted with the next step, and invented clients cannot do it."""
+_KIND = ClientKind(has_large_pools=True, has_ike_rekeys=False)
+"""Their records have no deadlines, so each IKE_SA would otherwise be rekeyed a minute after its import."""
 _NO_LANE = re.compile(rb'"event":"no-lane".*"client":"(\w+)"')
 
 
@@ -74,7 +76,7 @@ _STEPS: tuple[tuple[str, Begin, str], ...] = (
 
 def _keep_up(results: Path, *, clients: int) -> dict[str, Any]:
     with (
-        Laboratory(results, clients=0, bystanders=0, kind=ClientKind(has_large_pools=True)) as lab,
+        Laboratory(results, clients=0, bystanders=0, kind=_KIND) as lab,
         Crowd(clients, of=topology.GATEWAY["a"]) as crowd,
     ):
         lab.start_gateways()
