@@ -8,6 +8,7 @@ from sim.campaigns.standard import run_schedule
 from sim.faults.schedule import parse_schedule
 from sim.judge.fates import Fate
 from sim.scenarios.scenario import with_fates
+from sim.world.ike_session import IkeSession
 
 pytestmark = pytest.mark.usefixtures("standby")
 
@@ -54,3 +55,14 @@ def test_restarted_owner_answers_the_update_of_a_client_that_refuses_the_standby
     assert outcome.violation is None
     assert outcome.fates == {"c1": Fate.SERVED}
     assert outcome.cluster.gateway_of(outcome.cluster.clients["c1"]).name == "g1"
+
+
+@pytest.mark.parametrize(("roams_ms", "to"), [(600, ""), (4_000, ""), (1_500, "nat")])
+@pytest.mark.parametrize("standby", ["armed"], indirect=True)
+def test_client_that_omits_its_update_after_a_reclaim_is_followed(monkeypatch, roams_ms, to):
+    """strongSwan sends only its path probe if a request reaches its new address before the response does."""
+    monkeypatch.setattr(IkeSession, "update_addresses", IkeSession.check_peer)
+    faults = f"490 sleep c1 +{roams_ms - 491}; 500 drain g1 +200; {roams_ms} roam c1 {to}"
+    outcome = with_fates(run_schedule(parse_schedule(f"g2 c1; {faults}"), 1))
+    assert outcome.violation is None
+    assert outcome.fates == {"c1": Fate.SERVED}

@@ -330,7 +330,7 @@ class InputRouter:
         context = parts.contexts.ours(parts.replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r)))
         if context is not None:
             note_rekey(context, header, data)
-            was_presumed = context.owned.is_presumed
+            was_presumed, confirmed = context.owned.is_presumed, context.record.last_redirect
             if header.is_response:
                 parts.stalled_deletions.hear_response(context, header, data, now_ns)
             else:
@@ -342,6 +342,8 @@ class InputRouter:
             if parts.used_message_ids.ike_received(context, header, data, now_ns=now_ns):
                 parts.reclaim.answered_late(context, now_ns=now_ns)
             parts.reclaim.ike_received(context, data, now_ns=now_ns)
+            if context.record.last_redirect != confirmed:
+                parts.quiet_clients.answered(context, now_ns)
             parts.message_id_sync.hear_from(context, header, data, source, now_ns=now_ns)
             parts.message_id_sync.hear(context, header, data, now_ns=now_ns)
             if context.has_question and not was_presumed:

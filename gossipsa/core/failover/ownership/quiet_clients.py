@@ -39,7 +39,7 @@ _IDLE_NS = 3_000_000_000
 _ASK_AGAIN_NS = 60_000_000_000
 _UPDATED_NS = 3_000_000_000
 """A client that wakes up on another network has by then told the IKE daemon."""
-_ROAMED = "the client roamed with its former owner"
+_ROAMED = "the IKE daemon has missed the client's new address"
 
 
 class QuietClients(FailoverComponent):
@@ -116,6 +116,11 @@ class QuietClients(FailoverComponent):
         else:
             self._follow(context, now_ns)
 
+    def answered(self, context: ClientContext, now_ns: int) -> None:
+        """Handle a confirmed redirect. strongSwan omits its update if one overtakes its path probe."""
+        if _is_elsewhere(context):
+            self._deadlines.set(Due.ROAMED, context, now_ns + _UPDATED_NS)
+
     def found_ahead(self, context: ClientContext, now_ns: int) -> None:
         """Handle a request whose predecessor another gateway has answered. That may have been an update."""
         taken, address = context.evidence.taken, context.ike_sa.local.address
@@ -125,11 +130,12 @@ class QuietClients(FailoverComponent):
             self._deadlines.set(Due.ROAMED, context, now_ns + _UPDATED_NS)
 
     def _follow(self, context: ClientContext, now_ns: int) -> None:
-        """Rekey a confirmed client, or reinstall it if only its former owner got its address update."""
+        """Rekey a confirmed client, or reinstall it if the IKE daemon has got no address update."""
         if not context.is_ours:
             return
-        address = context.ike_sa.local.address
-        if not _is_elsewhere(context) or not self._advertised_addresses.is_address_here(address):
+        address, addresses = context.ike_sa.local.address, self._advertised_addresses
+        is_here = addresses.is_address_here(address) or not addresses.is_service_address(address)
+        if not _is_elsewhere(context) or not is_here:
             self._rekeys.replace_keys(context, now_ns=now_ns)
             self._rekeys.hurry(context.client, now_ns=now_ns)
         elif self._awaits_answer(context) or not self._reinstall(context, _ROAMED, now_ns):

@@ -56,7 +56,7 @@ class Due(IntEnum):
     UNKNOWN_KEYS = auto()
     """quiet_clients.py: find out whether a client with unknown keys is awake."""
     ROAMED = auto()
-    """A presumed client has answered from an address that the IKE daemon does not know."""
+    """A client has answered from an address that the IKE daemon does not know."""
     OWN_REKEY = auto()
     """quiet_clients.py: suspend a rekey that the client has not answered."""
     UNHEARD = auto()
