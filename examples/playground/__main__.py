@@ -5,7 +5,12 @@ import sys
 from collections.abc import Callable, Sequence
 
 from examples.playground.simulated import SimulatedPlayground
-from gossipsa.cli.demo.arguments import add_mesh_arguments, add_port, check_playground
+from gossipsa.cli.demo.arguments import (
+    PLAYGROUND_GATEWAYS_MIN,
+    add_mesh_arguments,
+    add_port,
+    check_playground,
+)
 from gossipsa.cli.demo.playground import DaemonPlayground
 from gossipsa.cli.demo.playground_page import Mesh, serve_playground
 from gossipsa.errors import GossipsaError
@@ -19,7 +24,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         prog="python -m examples.playground", description="Kill, pause and disconnect gateways in a browser."
     )
     parser.add_argument("--simulated", action="store_true", help="use the simulator instead of real daemons")
-    add_mesh_arguments(parser)
+    add_mesh_arguments(parser, gateways_min=PLAYGROUND_GATEWAYS_MIN)
     add_port(parser)
     options = parser.parse_args(arguments)
     check_playground(parser, options)

@@ -10,7 +10,7 @@ from gossipsa.cli.demo.mesh_files import CLIENTS_MAX, GATEWAYS_MAX
 
 _DEMO_GATEWAYS_MIN = 3
 """The owner of a client, and two standbys."""
-_PLAYGROUND_GATEWAYS_MIN = 2
+PLAYGROUND_GATEWAYS_MIN = 2
 _RATE_MAX = 100
 
 
@@ -30,21 +30,21 @@ class DemoOptions:
     """How long the clients are observed after the last one has failed over."""
 
 
-def add_mesh_arguments(parser: argparse.ArgumentParser) -> None:
+def add_mesh_arguments(parser: argparse.ArgumentParser, *, gateways_min: int = _DEMO_GATEWAYS_MIN) -> None:
     """Add the size of the mesh."""
     parser.add_argument(
         "--gateways",
         type=int,
         default=5,
         metavar="N",
-        help=f"number of gateways, at most {GATEWAYS_MAX} (default: 5)",
+        help=f"number of gateways, {gateways_min} to {GATEWAYS_MAX} (default: 5)",
     )
     parser.add_argument(
         "--clients",
         type=int,
         default=200,
         metavar="N",
-        help=f"number of clients, at most {CLIENTS_MAX} (default: 200)",
+        help=f"number of clients, from one a gateway to {CLIENTS_MAX} (default: 200)",
     )
 
 
@@ -105,7 +105,7 @@ def demo_options(parser: argparse.ArgumentParser, parsed: argparse.Namespace) ->
 
 def check_playground(parser: argparse.ArgumentParser, parsed: argparse.Namespace) -> None:
     """Validate the playground's arguments. Exits on a usage error."""
-    _check_mesh(parser, parsed, gateways_min=_PLAYGROUND_GATEWAYS_MIN)
+    _check_mesh(parser, parsed, gateways_min=PLAYGROUND_GATEWAYS_MIN)
     _check_range(parser, "--port", parsed.port, 0, 0xFFFF)
 
 

@@ -10,7 +10,7 @@ from gossipsa.cli.command_parser import describe
 from gossipsa.cli.common.asking import add_config, add_json, admin_socket, ask_summary, print_json
 from gossipsa.cli.common.text_table import table
 from gossipsa.cli.common.times import duration
-from gossipsa.daemon.admin.admin_client import DaemonRefusedError, ask_daemon
+from gossipsa.daemon.admin.admin_client import ask_daemon
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import DrillResult, SteeringStatus, Verification
@@ -49,12 +49,7 @@ def add_verify(parser: argparse.ArgumentParser) -> None:
 def run_drills(config: Path, targets: Sequence[str] = (), *, owner: str | None = None) -> Verification:
     """Have one gateway, or all, run their drills now. Raises GossipsaError."""
     request = {"op": "verify", "targets": targets, "about": owner}
-    try:
-        answer = ask_daemon(admin_socket(config), request, within_s=_PATIENCE_S)
-    except DaemonRefusedError as error:
-        if "unknown field" in str(error):
-            raise GossipsaError("the running daemon has no drills yet: run `gossipsa restart`") from None
-        raise
+    answer = ask_daemon(admin_socket(config), request, within_s=_PATIENCE_S)
     return msgspec.convert(answer, Verification)
 
 

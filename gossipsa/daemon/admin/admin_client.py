@@ -19,6 +19,8 @@ _CHUNK_BYTES = 1 << 16
 _DEFAULT_SOCKET = Path("/run/gossipsa/admin.sock")
 """Repeats `config.py`, because importing that module would load most of the daemon."""
 _START = "Start it with `systemctl start gossipsa`; if it stops again, see `journalctl -u gossipsa`"
+_UNKNOWN = ("no such op", "bad request: Object contains unknown field")
+_RESTART = "The daemon is another version than this command: run `gossipsa restart`"
 _CHECK_PATH = "Check --config, and `admin.socket` in that file"
 
 
@@ -171,7 +173,8 @@ def decode_answer(line: bytes) -> dict[str, Any]:
             "the reply on the admin socket is not from gossipsa, or is incomplete", _CHECK_PATH
         )
     if "error" in answer:
-        raise DaemonRefusedError(answer["error"] if isinstance(answer["error"], str) else "no reason given")
+        reason = answer["error"] if isinstance(answer["error"], str) else "no reason given"
+        raise DaemonRefusedError(f"{reason}. {_RESTART}" if reason.startswith(_UNKNOWN) else reason)
     return answer
 
 

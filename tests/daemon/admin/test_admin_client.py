@@ -80,6 +80,11 @@ def test_refusal_is_raised_with_the_daemons_reason() -> None:
         decode_answer(b'{"error": "no such op"}\n')
 
 
+def test_daemon_that_lacks_a_field_is_said_to_be_another_version():
+    with pytest.raises(DaemonRefusedError, match="run `gossipsa restart`"):
+        decode_answer(b'{"error": "bad request: Object contains unknown field `search`"}\n')
+
+
 @pytest.mark.parametrize(
     ("name", "cause"), [("j\udcfcrgen", "not UTF-8"), ("x" * 513, "at most 512")], ids=["latin-1", "long"]
 )
