@@ -114,7 +114,7 @@ class DeleteRequests(FailoverComponent):
     def _send(self, request: _DeleteRequest, now_ns: int) -> None:
         ike_sa, addresses = request.ike_sa, self._advertised_addresses
         address = ike_sa.local.address
-        is_here = addresses.is_address_here(address) or not addresses.is_service_address(address)
+        is_here = addresses.is_ours(address)
         if is_here and not self._isolation.was_cut_off(now_ns=now_ns):
             request.is_sending = True
             for _, data in delete_requests(ike_sa, request.message_ids, self._entropy):

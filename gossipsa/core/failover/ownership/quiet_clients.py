@@ -133,8 +133,7 @@ class QuietClients(FailoverComponent):
         """Rekey a confirmed client, or reinstall it if the IKE daemon has got no address update."""
         if not context.is_ours:
             return
-        address, addresses = context.ike_sa.local.address, self._advertised_addresses
-        is_here = addresses.is_address_here(address) or not addresses.is_service_address(address)
+        is_here = self._advertised_addresses.is_ours(context.ike_sa.local.address)
         if not _is_elsewhere(context) or not is_here:
             self._rekeys.replace_keys(context, now_ns=now_ns)
             self._rekeys.hurry(context.client, now_ns=now_ns)

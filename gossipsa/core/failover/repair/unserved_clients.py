@@ -185,8 +185,7 @@ class UnservedClients(FailoverComponent):
         return evidence.symptom is Symptom.NO_SA and self._lifetimes.has_expired(context, now_ns=now_ns)
 
     def _is_watched(self, context: ClientContext) -> bool:
-        address, addresses = context.ike_sa.local.address, self._advertised_addresses
-        is_here = addresses.is_address_here(address) or not addresses.is_service_address(address)
+        is_here = self._advertised_addresses.is_ours(context.ike_sa.local.address)
         return is_here and not context.installed.is_lost and _is_protected(context)
 
     def _raise(self, context: ClientContext, evidence: Evidence, now_ns: int) -> None:

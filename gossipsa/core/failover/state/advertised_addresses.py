@@ -281,6 +281,10 @@ class AdvertisedAddresses:
             return True
         return False if self._places.is_served_elsewhere(address) else None
 
+    def is_ours(self, address: IpAddress) -> bool:
+        """True if an owned client's gateway address is no service address, or is or will be here."""
+        return not self._places.is_service_address(address) or self._places.is_served_here(address)
+
     def could_serve(self, record: ClientRecord) -> IpAddress | None:
         """The local address on which we would serve a client if its current owner failed."""
         ike_sa = record.state.ike_sa
