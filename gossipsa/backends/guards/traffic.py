@@ -1,7 +1,7 @@
 """Divides the traffic that a client's SAs encrypt by the kind of guard that can stop it."""
 
 import socket
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterable, Iterator
 from itertools import product
 
 import msgspec
@@ -69,6 +69,21 @@ def policies_of(state: ClientState) -> dict[SaId, list[Match]]:
         for child in state.children
         if (matches := [*_matches(child, leased)])
     }
+
+
+def far_side(site: Prefix, local: Iterable[Prefix]) -> list[Prefix]:
+    """Return the parts of a site's network that must be guarded from sources outside its local selectors too.
+
+    Source NAT follows the route lookup, and may give any packet a source that the tunnel carries. But local
+    selectors that lie within the site's network are on this side of the tunnel.
+    """
+    within = [each for each in local if site.holds(each)]
+    if not within:
+        return [site]
+    if site in within:
+        return []
+    halves = (Prefix(site.width, site.length + 1, site.leading << 1 | bit) for bit in (0, 1))
+    return [part for half in halves for part in far_side(half, within)]
 
 
 def _matches(child: ChildSa, leased: Container[Prefix]) -> Iterator[tuple[Match, bool]]:

@@ -112,7 +112,7 @@ def _of_rekeys(at: int, *, is_input: bool) -> Iterator[nft.Rule]:
         nft.load(nft.TRANSPORT, at + 17, 2),
         nft.equals(bytes((0x20, ExchangeType.CREATE_CHILD_SA))),  # IKE version, exchange type
         nft.load(nft.TRANSPORT, at + 19, 1),
-        nft.mask(RESPONSE_FLAG),
+        nft.mask(bytes([RESPONSE_FLAG])),
         nft.equals(b"\0"),
     ]
     for version in (4, 6):

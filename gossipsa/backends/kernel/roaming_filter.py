@@ -70,7 +70,7 @@ def _rules(groups: tuple[Group, ...]) -> Iterator[nft.Rule]:
     yield [nft.load(nft.TRANSPORT, 8, 4), nft.differs(bytes(4)), nft.ACCEPT]
     exchange, flags = (nft.load(nft.TRANSPORT, _HEADER_AT + at, 1) for at in (18, 19))
     yield [exchange, nft.differs(bytes((ExchangeType.INFORMATIONAL,))), nft.ACCEPT]
-    yield [flags, nft.mask(RESPONSE_FLAG), nft.differs(b"\0"), nft.ACCEPT]
+    yield [flags, nft.mask(bytes([RESPONSE_FLAG])), nft.differs(b"\0"), nft.ACCEPT]
     # The program nft can list a rule only if each use of a value has its own load.
     spis = nft.load(nft.TRANSPORT, _HEADER_AT, 16)
     start_delay = [spis, nft.update("probing", _PROBING_MS), spis, nft.update("delayed", _DELAY_MS)]

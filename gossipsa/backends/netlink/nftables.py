@@ -29,19 +29,23 @@ from gossipsa.backends.netlink.framing import (
     split_attributes,
     split_messages,
 )
+from gossipsa.identifiers import IpAddress
 
-INET, IP, NETDEV = 1, 2, 5
-_FAMILY_NAMES = {INET: "inet", IP: "ip", NETDEV: "netdev"}
+INET, IP, NETDEV, IP6 = 1, 2, 5, 10
+_FAMILY_NAMES = {INET: "inet", IP: "ip", NETDEV: "netdev", IP6: "ip6"}
 INPUT, OUTPUT, POSTROUTING, EGRESS = 1, 3, 4, 1
 NETWORK, TRANSPORT = 1, 2
 META_ETHERTYPE, META_PRIORITY, META_SKUID, META_NFPROTO, META_L4PROTO = 1, 2, 10, 15, 16
-TIMEOUTS, DYNAMIC = "NFT_SET_TIMEOUT", "NFT_SET_EVAL"
+META_IIF, META_OIFKIND = 4, 27
+TIMEOUTS, DYNAMIC, INTERVALS = "NFT_SET_TIMEOUT", "NFT_SET_EVAL", "NFT_SET_INTERVAL"
 ELEMENTS_AT_ONCE = 1_024
 """An attribute has at most 64 KiB, and a transaction must fit into the socket's buffer of 208 KiB."""
 _NFTABLES, _BATCH_BEGIN, _BATCH_END = 10, 16, 17
 _GET_RULES, _NEW_ELEMENTS, _GET_ELEMENTS, _DELETE_ELEMENTS = 7, 12, 13, 14
 _RULE_TABLE, _LIST_TABLE, _LIST_SET, _LIST_ELEMENTS = 1, 1, 2, 3
-_LIST_ELEM, _ELEM_KEY, _ELEM_TIMEOUT, _DATA_VALUE = 1, 1, 4, 1
+_LIST_ELEM, _ELEM_KEY, _ELEM_FLAGS, _ELEM_TIMEOUT, _DATA_VALUE = 1, 1, 3, 4, 1
+_INTERVAL_END = (1).to_bytes(4, "big")
+_CT_STATUS, _RT_XFRM = 2, 4
 _VERDICT_REGISTER, _REGISTER = 0, 1
 _NF_DROP, _NF_ACCEPT = 0, 1
 _CMP_EQ, _CMP_NEQ = 0, 1
@@ -235,8 +239,16 @@ def _dump(table: Table, request: bytearray) -> list[bytes]:
     return [] if isinstance(answers, NetlinkRefusal) else [each[4:] for each in answers]
 
 
-def element(key: bytes, timeout_ns: int | None = None) -> bytes:
+def interval(first: IpAddress, last: IpAddress) -> bytes:
+    """Return the elements of a range. One that reaches the highest address has no end."""
+    is_open = int(last) == 2**last.max_prefixlen - 1
+    return element(first.packed) + (b"" if is_open else element((last + 1).packed, is_end=True))
+
+
+def element(key: bytes, timeout_ns: int | None = None, *, is_end: bool = False) -> bytes:
     attributes = [(_ELEM_KEY | NLA_F_NESTED, pack_attributes([(_DATA_VALUE, key)]))]
+    if is_end:
+        attributes.append((_ELEM_FLAGS, _INTERVAL_END))
     if timeout_ns is not None:
         # An element whose timeout rounds to no kernel tick would never expire.
         attributes.append((_ELEM_TIMEOUT, max(timeout_ns // 1_000_000, 20).to_bytes(8, "big")))
@@ -276,10 +288,18 @@ def load(header: int, offset: int, length: int) -> Attributes:
     return _expression("payload", dreg=_REGISTER, base=header, offset=offset, len=length)
 
 
-def mask(bits: int) -> Attributes:
-    return _expression(
-        "bitwise", sreg=_REGISTER, dreg=_REGISTER, len=1, mask=_data(bytes((bits,))), xor=_data(b"\0")
-    )
+def connection_status() -> Attributes:
+    """A rule with this makes the kernel track connections."""
+    return _expression("ct", dreg=_REGISTER, key=_CT_STATUS)
+
+
+def has_ipsec_route() -> Attributes:
+    return _expression("rt", dreg=_REGISTER, key=_RT_XFRM)
+
+
+def mask(bits: bytes) -> Attributes:
+    zeros = _data(bytes(len(bits)))
+    return _expression("bitwise", sreg=_REGISTER, dreg=_REGISTER, len=len(bits), mask=_data(bits), xor=zeros)
 
 
 def to_host_order() -> Attributes:

@@ -409,6 +409,6 @@ async def open_xfrm_kernel(
                     await kernel.create_guard_device()
                 await kernel.departure_routes.adopt()
                 nursery.start_soon(kernel.departure_routes.run)
-                with closing(kernel.follower):
+                with closing(kernel.follower), closing(kernel.departure_routes):
                     yield kernel
                 nursery.cancel_scope.cancel()

@@ -97,7 +97,11 @@ def _dropping_logins() -> Iterator[nft.Rule]:
     for is_ike, at in ((on_500, 8), (has_marker, 12)):
         yield [*is_ike, nft.load(nft.TRANSPORT, at + _PROBE_AT, 8), nft.equals(_PROBE), nft.ACCEPT]
         lacks_responder_spi = [nft.load(nft.TRANSPORT, at + 8, 8), nft.equals(bytes(8))]
-        is_request = [nft.load(nft.TRANSPORT, at + 19, 1), nft.mask(_RESPONSE_FLAG), nft.equals(b"\0")]
+        is_request = [
+            nft.load(nft.TRANSPORT, at + 19, 1),
+            nft.mask(bytes([_RESPONSE_FLAG])),
+            nft.equals(b"\0"),
+        ]
         for exchange in _FIRST_EXCHANGES:
             is_first = [nft.load(nft.TRANSPORT, at + 17, 2), nft.equals(bytes(exchange))]
             yield [*is_ike, *lacks_responder_spi, *is_first, *is_request, nft.DROP]

@@ -4,8 +4,8 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
+from gossipsa.backends.kernel.conntrack_sysctls import read_sysctl
 from gossipsa.daemon.declarations import EventKind
-from gossipsa.daemon.features.conntrack.sysctls import read_sysctl
 from gossipsa.daemon.features.feature import Feature, MeshFacts
 from gossipsa.errors import KernelError
 from gossipsa.findings import Check, GatewayDigest, Outcome, not_checked

@@ -9,11 +9,11 @@ import trio
 from trio.lowlevel import ParkingLot
 
 from gossipsa.backends.kernel.backend import ClientRoute, Kernel
+from gossipsa.backends.kernel.conntrack_sysctls import is_tracking_loaded
 from gossipsa.core.model.effects import DeleteFlows, OwnedClientChanged, OwnershipCause, Report, WriteFlows
 from gossipsa.core.model.inputs import FlowListingBegan, FlowListingEnded, FlowsChanged, FlowsEnabled, Input
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.features.conntrack.feature import replicates_connections
-from gossipsa.daemon.features.conntrack.sysctls import is_tracking_loaded
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId, IpAddress
 lazy from gossipsa.daemon.features.conntrack.table import ConntrackTable, EventsLostError

@@ -6,6 +6,7 @@ from contextlib import ExitStack
 
 import trio
 
+from gossipsa.backends.kernel.conntrack_sysctls import read_sysctl
 from gossipsa.backends.netlink.framing import HEADER, NETLINK_NETFILTER, NetlinkRefusal
 from gossipsa.backends.netlink.sockets import RequestSocket
 from gossipsa.core.model.flows import (
@@ -28,7 +29,6 @@ from gossipsa.daemon.features.conntrack.messages import (
     encode_listing,
     entry_of,
 )
-from gossipsa.daemon.features.conntrack.sysctls import read_sysctl
 from gossipsa.errors import KernelError
 
 FLOWS_AT_ONCE = 256

@@ -11,18 +11,13 @@ from gossipsa.backends.batches import pause_if_many
 from gossipsa.backends.guards.cover import SHORTEST_LENGTH, cover
 from gossipsa.backends.guards.home_networks import NETWORKS_MAX
 from gossipsa.backends.guards.quick_cover import quick_cover
-from gossipsa.backends.guards.traffic import ANYWHERE, Match
+from gossipsa.backends.guards.traffic import ANYWHERE, Match, far_side
 from gossipsa.backends.kernel.backend import ClientRoute
 from gossipsa.backends.kernel.covering_network import network_of
 from gossipsa.backends.kernel.prefix import Prefix, prefix_of
 from gossipsa.backends.kernel.xfrm.codec.uapi import Selector, pack_prefix
 from gossipsa.backends.kernel.xfrm.pacing import paced
-from gossipsa.backends.kernel.xfrm.routing.guard_tables import (
-    NETWORK_TABLES,
-    GuardTables,
-    is_guarded_from_all_forwarded,
-    table_for,
-)
+from gossipsa.backends.kernel.xfrm.routing.guard_tables import NETWORK_TABLES, GuardTables, table_for
 from gossipsa.backends.kernel.xfrm.routing.ike_routes import IkeRoutes
 from gossipsa.backends.kernel.xfrm.spd.guards import LAST_PRIORITY
 from gossipsa.backends.kernel.xfrm.spd.policies import (
@@ -149,9 +144,10 @@ class AbsenceGuards:
         }
 
     async def _route_forwarded(self, width: int, sites: Collection[Match]) -> None:
-        networks = {
-            it.destination for it in sites if is_guarded_from_all_forwarded(it.destination, it.source)
-        }
+        local: dict[Prefix, list[Prefix]] = {}
+        for match in sites:
+            local.setdefault(match.destination, []).append(match.source)
+        networks = [part for site in local.items() for part in far_side(*site)]
         await self._tables.replace_forwarded(
             table_for("forwarded to absent sites", NETWORK_TABLES),
             _VERSIONS[width],

@@ -9,19 +9,22 @@ import contextlib
 import time
 from collections.abc import Collection, Iterable, Sequence
 from ipaddress import IPv4Network
+from itertools import chain
 
 import trio
 
 from gossipsa.backends.batches import in_turns
+from gossipsa.backends.guards.traffic import far_side
 from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination
 from gossipsa.backends.kernel.covering_network import network_of
-from gossipsa.backends.kernel.prefix import prefix_of
+from gossipsa.backends.kernel.prefix import Prefix, prefix_of
+from gossipsa.backends.kernel.translation_filter import TranslationFilter
 from gossipsa.backends.kernel.xfrm.routing.guard_tables import (
     DEPARTURE_TABLES,
+    NETWORK_TABLES,
     RULE_PRIORITY,
     GuardTables,
     forwarded_rule,
-    is_guarded_from_all_forwarded,
     table_for,
 )
 from gossipsa.backends.kernel.xfrm.routing.ike_routes import IkeRoutes
@@ -79,7 +82,12 @@ class DepartureRoutes:
         self._ike_routes = ike_routes
         self._routes: dict[Network, dict[TableRoute, float]] = {}
         """The routes for each destination, and when they were added."""
+        self._filters = {version: TranslationFilter(version) for version in (4, 6)}
         self._changing = trio.Lock()
+
+    def close(self) -> None:
+        for each in self._filters.values():
+            each.close()
 
     async def adopt(self) -> None:
         """Take over the routes of an earlier instance. Raises KernelError."""
@@ -93,7 +101,7 @@ class DepartureRoutes:
 
     async def guard(self, routes: Sequence[ClientRoute], *, lasting: bool) -> tuple[Answer, ...]:
         """Guard the traffic that these routes carried. Call it before the IKE daemon deletes its own."""
-        sites = [network_of(route.destination) for route in routes if route.sources]
+        sites = [route for route in routes if route.sources]
         own_sources = await self._ike_routes.source_addresses(sites)
         groups: dict[tuple[tuple[Network, ...], bool], list[int]] = {}
         for index, route in enumerate(routes):
@@ -115,6 +123,13 @@ class DepartureRoutes:
                 except KernelError as error:
                     for index in indexes:
                         answers[index] = error
+            try:
+                await self._guard_translated({network_of(site.destination).version for site in sites})
+            except KernelError as error:
+                return tuple(
+                    it or (error if route.sources else None)
+                    for it, route in zip(answers, routes, strict=True)
+                )
         return tuple(answers)
 
     async def _add(
@@ -129,8 +144,7 @@ class DepartureRoutes:
         table = _table_for(sources, is_reached_locally=is_reached_locally)
         rules = [Rule(RULE_PRIORITY, table, each) for each in sources]
         if is_reached_locally and all(each.prefixlen for each in sources):
-            # The IKE daemon's route gave local programs their inner source address. Without it they would
-            # pick the outer address, which none of the other rules matches.
+            # Local programs get their source address from the route, so none of the other rules matches.
             rules.append(
                 Rule(RULE_PRIORITY, table, _UNBOUND if version == 4 else any_source(6), is_local=True)
             )
@@ -139,7 +153,11 @@ class DepartureRoutes:
         ]
         forwarded = _rule_for_forwarded(version)
         local = list(map(prefix_of, sources))
-        sites = [each for each in destinations if is_guarded_from_all_forwarded(prefix_of(each), *local)]
+        sites = [
+            each
+            for each in (destinations if all(it.length for it in local) else ())
+            if far_side(prefix_of(each), local) == [prefix_of(each)]
+        ]
         added += (TableRoute(forwarded.table, each, metric=metric) for each in sites)
         await self._tables.add_routes(added)
         for route in added:
@@ -147,6 +165,37 @@ class DepartureRoutes:
         await self._tables.set_rules(table, version, rules)
         if sites:
             await self._tables.set_rules(forwarded.table, version, [forwarded])
+
+    async def _guard_translated(self, versions: Iterable[int]) -> None:
+        """Derive the remaining guards against NAT from the routes and rules, which outlast a restart."""
+        for version in versions:
+            local: dict[int, list[Prefix]] = {}
+            for rule in self._tables.rules(version):
+                if rule.table in DEPARTURE_TABLES and rule.source.prefixlen and not rule.is_local:
+                    local.setdefault(rule.table, []).append(prefix_of(rule.source))
+            sites = [
+                (prefix_of(route.destination), local[route.table])
+                for routes in (self._routes.values() if local else ())
+                for route in routes
+                if route.table in local and route.destination.version == version
+            ]
+            parts = [(part, part == site) for site, own in sites for part in far_side(site, own)]
+            await self._tables.replace_forwarded(
+                table_for("around local selectors", NETWORK_TABLES),
+                version,
+                destinations=[part.to_network() for part, is_whole in parts if not is_whole],
+            )
+            await trio.to_thread.run_sync(
+                self._filters[version].write, [*chain(*local.values())], [part for part, _ in parts]
+            )
+
+    async def repair(self) -> None:
+        """Rewrite the guards against NAT, which a reload of the firewall deletes. Raises KernelError.
+
+        This also ends those of returned sites, so that no takeover waits for nftables. They yield to IPsec.
+        """
+        async with self._changing:
+            await self._guard_translated(self._filters)
 
     async def end(self, destinations: Iterable[Destination]) -> None:
         """Delete the guards of destinations that are served here again. Raises KernelError."""
@@ -168,11 +217,12 @@ class DepartureRoutes:
             )
 
     async def run(self) -> None:
-        """Delete expired guards until cancelled."""
+        """Delete expired guards and keep the others, until cancelled."""
         while True:
             await trio.sleep(_LOOK_S)
             with contextlib.suppress(KernelError):  # The next round tries again.
                 await self.end_expired(now_s=time.monotonic())
+                await self.repair()
 
     async def _delete(self, routes: Sequence[TableRoute]) -> None:
         if not routes:

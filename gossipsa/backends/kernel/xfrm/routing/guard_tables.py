@@ -17,7 +17,6 @@ from contextlib import suppress
 
 import trio
 
-from gossipsa.backends.kernel.prefix import Prefix
 from gossipsa.backends.kernel.repair import Repaired
 from gossipsa.backends.kernel.xfrm.pacing import paced
 from gossipsa.backends.netlink.links import encode_device
@@ -55,15 +54,6 @@ def forwarded_rule(table: int, version: int) -> Rule:
     return Rule(RULE_PRIORITY, table, any_source(version), is_local=True, is_inverted=True)
 
 
-def is_guarded_from_all_forwarded(site: Prefix, *sources: Prefix) -> bool:
-    """True if a site's guard must also stop forwarded packets whose source is outside its local selectors.
-
-    Source NAT follows the route lookup, and may give any packet a source that the tunnel carries. But a
-    site's network that overlaps its local selectors has destinations on this side of the tunnel too.
-    """
-    return not any(map(site.overlaps, sources))
-
-
 def has_device() -> bool:
     """True if the guards' device exists."""
     return _device_index() is not None
@@ -90,6 +80,10 @@ class GuardTables:
             self._rules[version] = dict.fromkeys(filter(_is_ours, rules))
             self._routes.update({_key(route): route for route in routes if _is_ours(route)})
         return list(self._routes.values())
+
+    def rules(self, version: int) -> Iterable[Rule]:
+        """Return the rules that the kernel should have."""
+        return self._rules[version]
 
     async def repair(self) -> Repaired:
         """Add the rules and routes that the kernel has lost, and the device if they need it."""

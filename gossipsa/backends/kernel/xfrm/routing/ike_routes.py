@@ -43,12 +43,14 @@ class IkeRoutes:
         self._requests = requests
         self._table = table
 
-    async def source_addresses(self, networks: Sequence[Network]) -> dict[Network, IpAddress]:
-        """Return the source address that charon's route gives local programs for each of these networks."""
+    async def source_addresses(self, sites: Sequence[ClientRoute]) -> dict[Network, IpAddress]:
+        """Return the source address that local programs get for each site, if its tunnel carries that."""
+        networks = [network_of(site.destination) for site in sites]
+        found = await self._look_up(networks, tells_route=False)
         return {
             network: route.source
-            for network, route in zip(networks, await self._look_up(networks), strict=True)
-            if route is not None and route.table == self._table and route.source is not None
+            for site, network, route in zip(sites, networks, found, strict=True)
+            if route and route.source and any(route.source in each for each in site.sources)
         }
 
     async def delete(self, networks: Sequence[Network]) -> dict[Network, KernelError]:
@@ -89,9 +91,11 @@ class IkeRoutes:
             and (each.gateway in (None, hop.gateway) or each.destination.version != route.towards.version)
         ]
 
-    async def _look_up(self, networks: Sequence[Network]) -> list[TableRoute | None]:
+    async def _look_up(
+        self, networks: Sequence[Network], *, tells_route: bool = True
+    ) -> list[TableRoute | None]:
         if not networks:
             return []
-        requests = [encode_lookup(network.network_address, tells_route=True) for network in networks]
+        requests = [encode_lookup(network.network_address, tells_route=tells_route) for network in networks]
         found = await self._requests.ask(requests, decode_route)
         return [None if isinstance(each, NetlinkRefusal) else each for each in found]

@@ -163,8 +163,22 @@ async def test_a_site_is_guarded_from_sources_that_nat_may_put_into_its_tunnel(r
 
 @pytest.mark.parametrize("guard", [guard_departed_site, guard_absent_site])
 async def test_a_site_around_the_inner_network_leaves_that_network_reachable(real_policy_rig, guard):
-    await guard(real_policy_rig.kernel, INSIDE.supernet(8))
+    kernel, before, site = real_policy_rig.kernel, run("ip rule"), INSIDE.supernet(8)
+    await guard(kernel, site)
     assert forwards(INSIDE[9])
+    assert not forwards(site[9])
+    assert not forwards(site[-9])
+    await kernel.end_departures([site])
+    await kernel.departure_routes.repair()
+    await kernel.absence_guards.replace({}, set())
+    assert run("ip rule") == before
+
+
+@pytest.mark.parametrize("guard", [guard_departed_site, guard_absent_site])
+async def test_a_site_within_its_local_selectors_is_guarded_from_other_sources_too(real_policy_rig, guard):
+    await guard(real_policy_rig.kernel, next(INSIDE.subnets(2)))
+    assert not forwards(INSIDE[9])
+    assert forwards(INSIDE[99])
 
 
 async def test_route_to_a_site_selects_a_source_address_inside_the_tunnel(real_policy_rig: XfrmRig) -> None:
