@@ -16,6 +16,10 @@ def test_both_flows_survive_every_move(found):
     assert found["losses"] == []
 
 
+def test_only_the_owner_reaches_the_site_with_its_own_translated_packets(found):
+    assert found["own_packets"] == {"a to b": ["b"], "b to a": ["a"]}
+
+
 def test_doctor_names_only_the_rule_whose_flows_would_be_lost(found):
     (cause,) = found["firewall_findings"]
     assert cause.endswith("until this side sends: `-A POSTROUTING -o vti3 -j MASQUERADE`")

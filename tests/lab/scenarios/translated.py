@@ -7,6 +7,7 @@ import time
 from functools import partial
 
 from tests.lab.namespaces import socket_in
+from tests.lab.site_pair.echoes import MARKER
 from tests.lab.site_pair.pair import Pair
 from tests.lab.site_pair.tunnels import OFFICE, SERVER, SERVICE, Tunnel, routed
 
@@ -17,7 +18,8 @@ _TUNNELS = (
         "partner",
         1,
         [("198.18.0.0/24", "172.20.1.0/24")],
-        setup=f"{_NAT} POSTROUTING -s {OFFICE} -d 172.20.1.0/24 -j SNAT --to 198.18.0.1 --random-fully",
+        setup=f"{_NAT} POSTROUTING -s {OFFICE} -d 172.20.1.0/24 -j SNAT --to 198.18.0.1 --random-fully; "
+        f"{_NAT} POSTROUTING -s 192.0.2.0/24 -d 172.20.1.0/24 -j SNAT --to 198.18.0.2",
     ),
     Tunnel(
         "laptop",
@@ -45,7 +47,7 @@ def translated_flows(results):
             "partner": (partner, partner.recvfrom(99)[1], server),
             "laptop": (server, (_LAPTOP, _PORT), _bound("p2", _LAPTOP)),
         }
-        delivered = {}
+        delivered, own_packets = {}, {}
 
         def play(title, action):
             pair.step(title, action, 3)
@@ -55,6 +57,10 @@ def translated_flows(results):
         def move(source, target):
             pair.settle(source, {"partner": "yes", "laptop": "yes"})
             print(*pair.cli(source, "addresses", "move", SERVICE, "--to", target))
+            time.sleep(3)
+            own_packets[f"{source} to {target}"] = [
+                name for name in (source, target) if _is_own_packet_delivered(name, partner)
+            ]
 
         play("before", lambda: None)
         findings = json.loads(pair.cli("a", "doctor", "--json")[1])["findings"]
@@ -64,6 +70,7 @@ def translated_flows(results):
         play("power cut", partial(pair.cut, "a"))
         return {
             "delivered": delivered,
+            "own_packets": own_packets,
             "steps": pair.steps,
             "firewall_findings": [each["cause"] for each in findings if each["check"] == "firewall"],
             "losses": [
@@ -82,11 +89,17 @@ def _bound(namespace, address):
     return bound
 
 
-def _is_delivered(sender, target, receiver):
-    text = repr(time.monotonic()).encode()
+def _is_own_packet_delivered(gateway, partner):
+    """The pair counts the packet if it leaves unencrypted."""
+    with socket_in(gateway, partial(socket.socket, socket.AF_INET, socket.SOCK_DGRAM)) as sender:
+        return _is_delivered(sender, (_PARTNER, _PORT), partner, suffix=MARKER + b"partner")
+
+
+def _is_delivered(sender, target, receiver, suffix=b""):
+    text = repr(time.monotonic()).encode() + suffix
     for _ in range(4):
-        sender.sendto(text, target)
-        with contextlib.suppress(TimeoutError):
+        with contextlib.suppress(TimeoutError, PermissionError):
+            sender.sendto(text, target)
             if receiver.recv(99) == text:
                 return True
     return False

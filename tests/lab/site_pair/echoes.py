@@ -12,7 +12,7 @@ from ipaddress import ip_address
 from tests.lab.namespaces import socket_in
 
 _IP_FREEBIND, _ETH_P_IP = 15, 0x0800
-_MARKER = b"inner:"
+MARKER = b"inner:"
 _FIRST_PORT = 20_000
 
 
@@ -35,7 +35,7 @@ class Echoes(threading.Thread):
         flows = [(each, flow) for each in tunnels for flow in (*each.flows, *each.forbidden)]
         for port, (tunnel, flow) in enumerate(flows, _FIRST_PORT):
             sender = self._bind("server", flow[0], 0, partial(self._note, self.answered[tunnel.name, flow]))
-            self._senders.append(partial(sender.sendto, _MARKER + tunnel.name.encode(), (flow[1], port)))
+            self._senders.append(partial(sender.sendto, MARKER + tunnel.name.encode(), (flow[1], port)))
             self._bind(tunnel.peer, flow[1], port, lambda own: own.sendto(*own.recvfrom(256)))
         tap = socket_in("router", lambda: socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM))
         tap.bind(("br0", _ETH_P_IP))
@@ -74,5 +74,5 @@ class Echoes(threading.Thread):
             if packet[16:28] in self._numbers:
                 self.reused[str(ip_address(packet[16:20]))].append(time.monotonic())
             self._numbers.add(packet[16:28])
-        elif packet[9] != socket.IPPROTO_ICMP and _MARKER in packet:
-            self.clear[packet.partition(_MARKER)[2].decode()].append(time.monotonic())
+        elif packet[9] != socket.IPPROTO_ICMP and MARKER in packet:
+            self.clear[packet.partition(MARKER)[2].decode()].append(time.monotonic())
