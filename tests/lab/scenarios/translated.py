@@ -62,12 +62,19 @@ def translated_flows(results):
                 name for name in (source, target) if _is_own_packet_delivered(name, partner)
             ]
 
+        def boot():
+            pair.boot("a")
+            pair.settle("b", {"partner": "yes", "laptop": "yes"})
+            time.sleep(3)
+            own_packets["boot of a"] = [name for name in "ab" if _is_own_packet_delivered(name, partner)]
+
         play("before", lambda: None)
         findings = json.loads(pair.cli("a", "doctor", "--json")[1])["findings"]
         play("move", partial(move, "a", "b"))
         play("failback", partial(move, "b", "a"))
         pair.settle("a", {"partner": "yes", "laptop": "yes"})
         play("power cut", partial(pair.cut, "a"))
+        play("boot", boot)
         return {
             "delivered": delivered,
             "own_packets": own_packets,

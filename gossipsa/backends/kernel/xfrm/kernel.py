@@ -169,7 +169,7 @@ class XfrmKernel:
         self._route = route
         self._guard_tables = GuardTables(route)
         self._ike_routes = IkeRoutes(route, table=settings.ike_routing_table)
-        self.departure_routes = DepartureRoutes(self._guard_tables, self._ike_routes)
+        self.departure_routes = DepartureRoutes(self._guard_tables, route)
         self.absence_guards = AbsenceGuards(xfrm, self._guard_tables, self._ike_routes, left=left)
         self._policies = Policies(
             xfrm, priority=settings.block_priority, interface_ids=settings.interface_ids, left=left

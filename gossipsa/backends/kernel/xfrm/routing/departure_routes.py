@@ -27,10 +27,11 @@ from gossipsa.backends.kernel.xfrm.routing.guard_tables import (
     forwarded_rule,
     table_for,
 )
-from gossipsa.backends.kernel.xfrm.routing.ike_routes import IkeRoutes
+from gossipsa.backends.kernel.xfrm.routing.routes import own_sources, source_for
 from gossipsa.backends.kernel.xfrm.spd.departures import GUARDED_S
 from gossipsa.backends.netlink.routes import TableRoute
 from gossipsa.backends.netlink.rules import Rule, any_source
+from gossipsa.backends.netlink.sockets import RequestSocket
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.traffic_selector import Network
@@ -77,9 +78,9 @@ def _rule_for_forwarded(version: int) -> Rule:
 class DepartureRoutes:
     """Uses one guard table for each distinct set of source networks."""
 
-    def __init__(self, tables: GuardTables, ike_routes: IkeRoutes) -> None:
+    def __init__(self, tables: GuardTables, requests: RequestSocket) -> None:
         self._tables = tables
-        self._ike_routes = ike_routes
+        self._requests = requests
         self._routes: dict[Network, dict[TableRoute, float]] = {}
         """The routes for each destination, and when they were added."""
         self._filters = {version: TranslationFilter(version) for version in (4, 6)}
@@ -99,15 +100,19 @@ class DepartureRoutes:
         """True if a destination has a guard."""
         return network_of(destination) in self._routes
 
+    def is_guarded_for_good(self, destination: Destination) -> bool:
+        return any(it.metric == _LASTING_METRIC for it in self._routes.get(network_of(destination), ()))
+
     async def guard(self, routes: Sequence[ClientRoute], *, lasting: bool) -> tuple[Answer, ...]:
         """Guard the traffic that these routes carried. Call it before the IKE daemon deletes its own."""
         sites = [route for route in routes if route.sources]
-        own_sources = await self._ike_routes.source_addresses(sites)
+        own = await own_sources(self._requests, sites)
+        inner = {network_of(site.destination): source_for(site, own) for site in sites}
         groups: dict[tuple[tuple[Network, ...], bool], list[int]] = {}
         for index, route in enumerate(routes):
             network = network_of(route.destination)
             sources = [each for each in route.sources if each.version == network.version]
-            key = tuple(sorted(sources or [any_source(network.version)], key=str)), network in own_sources
+            key = tuple(sorted(sources or [any_source(network.version)], key=str)), bool(inner.get(network))
             groups.setdefault(key, []).append(index)
         answers: list[Answer] = [None] * len(routes)
         async with self._changing:
@@ -115,7 +120,7 @@ class DepartureRoutes:
                 networks = {network_of(routes[index].destination) for index in indexes}
                 try:
                     await self._add(
-                        {each: own_sources.get(each) for each in networks},
+                        {each: inner.get(each) for each in networks},
                         group,
                         is_reached_locally=is_reached_locally,
                         metric=_LASTING_METRIC if lasting else _EXPIRING_METRIC,

@@ -24,7 +24,6 @@ from gossipsa.backends.netlink.routes import (
 )
 from gossipsa.backends.netlink.sockets import RequestSocket
 from gossipsa.errors import KernelError
-from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.traffic_selector import Network
 
 _CONFIGURED_PROTOCOLS = (3, PROTOCOL_STATIC, 16)
@@ -42,16 +41,6 @@ class IkeRoutes:
     def __init__(self, requests: RequestSocket, *, table: int) -> None:
         self._requests = requests
         self._table = table
-
-    async def source_addresses(self, sites: Sequence[ClientRoute]) -> dict[Network, IpAddress]:
-        """Return the source address that local programs get for each site, if its tunnel carries that."""
-        networks = [network_of(site.destination) for site in sites]
-        found = await self._look_up(networks, tells_route=False)
-        return {
-            network: route.source
-            for site, network, route in zip(sites, networks, found, strict=True)
-            if route and route.source and any(route.source in each for each in site.sources)
-        }
 
     async def delete(self, networks: Sequence[Network]) -> dict[Network, KernelError]:
         """Delete charon's routes to these networks. Returns the failures."""
@@ -91,11 +80,9 @@ class IkeRoutes:
             and (each.gateway in (None, hop.gateway) or each.destination.version != route.towards.version)
         ]
 
-    async def _look_up(
-        self, networks: Sequence[Network], *, tells_route: bool = True
-    ) -> list[TableRoute | None]:
+    async def _look_up(self, networks: Sequence[Network]) -> list[TableRoute | None]:
         if not networks:
             return []
-        requests = [encode_lookup(network.network_address, tells_route=tells_route) for network in networks]
+        requests = [encode_lookup(network.network_address, tells_route=True) for network in networks]
         found = await self._requests.ask(requests, decode_route)
         return [None if isinstance(each, NetlinkRefusal) else each for each in found]

@@ -89,7 +89,7 @@ class Routes:
         )
         found = await self._requests.ask([encode_lookup(address) for address in outer], decode_next_hop)
         next_hops = dict(zip(outer, found, strict=True))
-        own = await self._own_addresses() if any(route.sources for route in routes) else []
+        own = await own_sources(self._requests, routes)
         encoded: list[EncodedRoute | KernelError] = []
         async for route, interface in paced(zip(routes, into, strict=True)):
             next_hop = next_hops[route.towards] if interface is None else NextHop(interface, None)
@@ -99,7 +99,7 @@ class Routes:
             metric = self._metrics.metric_of(route.generation)
             if not metric and route.destination.version == 6:
                 metric = _IPV6_DEFAULT_METRIC
-            message = self._encode(RTM_NEWROUTE, route.destination, next_hop, metric, _source_for(route, own))
+            message = self._encode(RTM_NEWROUTE, route.destination, next_hop, metric, source_for(route, own))
             encoded.append(EncodedRoute(route.destination, metric, message))
         return encoded
 
@@ -154,10 +154,6 @@ class Routes:
             if not installed[destination]:
                 del installed[destination]
         return failures
-
-    async def _own_addresses(self) -> list[IpAddress]:
-        listed = await list_addresses(self._requests)
-        return [each.address for each in listed if each.is_global and not each.flags & IFA_F_TENTATIVE]
 
     async def overlaps(self, routes: Sequence[ClientRoute]) -> dict[Destination, Network]:
         """Return the unleased destinations that overlap a network of the gateway, each with that network.
@@ -229,7 +225,13 @@ class Routes:
         return encode_route(route, present=message_type == RTM_NEWROUTE)
 
 
-def _source_for(route: ClientRoute, own: Sequence[IpAddress]) -> IpAddress | None:
+async def own_sources(requests: RequestSocket, routes: Sequence[ClientRoute]) -> list[IpAddress]:
+    """Return the host's addresses, if `source_for` needs them for these routes. Raises KernelError."""
+    listed = await list_addresses(requests) if any(route.sources for route in routes) else []
+    return [each.address for each in listed if each.is_global and not each.flags & IFA_F_TENTATIVE]
+
+
+def source_for(route: ClientRoute, own: Sequence[IpAddress]) -> IpAddress | None:
     """Return an address of this host that the site's policies cover, as charon does for its own routes.
 
     Local programs would otherwise use the outer address, and their packets would leave unencrypted.
