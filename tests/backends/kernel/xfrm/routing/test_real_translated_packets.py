@@ -2,7 +2,6 @@
 
 import os
 import socket
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from ipaddress import ip_network
@@ -22,22 +21,17 @@ from tests.backends.kernel.xfrm.spd.test_real_policies import FORWARDED_SOURCE, 
 SITE6, INSIDE6 = ip_network("fd50::/64"), ip_network("fd07::/64")
 ELSEWHERE = ip_network("203.0.113.0/24")
 _ALL_PROTOCOLS = 3
+_NAT = {4: "iptables-legacy -t nat", 6: "ip6tables-legacy -t nat"}
 
 
 @pytest.fixture
 def kernel(real_policy_rig):
-    try:
-        run("nft add table inet operator")
-        run("nft add chain inet operator out '{type nat hook postrouting priority 100;}'")
-    except subprocess.CalledProcessError:
-        pytest.skip("needs NAT in nftables")
     yield real_policy_rig.kernel
-    run("nft flush ruleset")
+    run("; ".join(f"{nat} -F" for nat in _NAT.values()))
 
 
 def translate(destination, to):
-    family = "ip" if to.version == 4 else "ip6"
-    run(f"nft add rule inet operator out {family} daddr {destination} snat {family} to {to}")
+    run(f"{_NAT[to.version]} -A POSTROUTING -d {destination} -j SNAT --to {to}")
     # A gateway always has tracked connections: those of its mesh.
     assert is_sent_in_the_clear(ELSEWHERE[200])
 
@@ -145,7 +139,7 @@ async def test_a_host_without_connection_tracking_does_not_get_it(kernel):
 
 
 async def test_forwarded_packets_with_nat_follow_a_route_to_the_new_owner(kernel):
-    run(f"nft add rule inet operator out ip daddr {SITE} udp dport 9 snat ip to {FORWARDED_SOURCE}:5000")
+    run(f"{_NAT[4]} -A POSTROUTING -d {SITE} -p udp -j SNAT --to {FORWARDED_SOURCE}:5000")
     assert forwards(SITE[1])
     await kernel.guard_departing([ClientRoute(SITE, CLIENT, sources=(ip_network(FORWARDED_SOURCE),))])
     assert not is_sent_in_the_clear(SITE[1])

@@ -1,5 +1,6 @@
 """The guards of clients that may have moved unseen, on a real kernel."""
 
+import errno
 from contextlib import nullcontext
 from types import SimpleNamespace
 
@@ -117,7 +118,7 @@ async def test_dropped_site_is_reached_only_by_a_specific_route(real_rig):
 
 async def test_refused_route_guard_keeps_the_policies_and_delays_no_other_client(real_rig, monkeypatch):
     async def refuse(routes, lasting):
-        return (KernelError("refused"),) * len(routes)
+        return (KernelError("refused", errno=errno.EPERM),) * len(routes)
 
     doubt = await served(real_rig, SITE)
     of_site = doubt.policies
