@@ -17,7 +17,12 @@ def test_both_flows_survive_every_move(found):
 
 
 def test_only_the_owner_reaches_the_site_with_its_own_translated_packets(found):
-    assert found["own_packets"] == {"a to b": ["b"], "b to a": ["a"], "boot of a": ["b"]}
+    assert found["own_packets"] == {
+        "a to b": ["b"],
+        "b to a": ["a"],
+        "boot of a": ["b"],
+        "second boot of a": ["b"],
+    }
 
 
 def test_doctor_names_only_the_rule_whose_flows_would_be_lost(found):

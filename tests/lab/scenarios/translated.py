@@ -62,11 +62,16 @@ def translated_flows(results):
                 name for name in (source, target) if _is_own_packet_delivered(name, partner)
             ]
 
-        def boot():
+        def log_in_again():
+            pair.stop_peer(_TUNNELS[0])
+            pair.start_peer(_TUNNELS[0])
+            pair.wait_for_traffic()
+
+        def boot(title="boot of a"):
             pair.boot("a")
             pair.settle("b", {"partner": "yes", "laptop": "yes"})
             time.sleep(3)
-            own_packets["boot of a"] = [name for name in "ab" if _is_own_packet_delivered(name, partner)]
+            own_packets[title] = [name for name in "ab" if _is_own_packet_delivered(name, partner)]
 
         play("before", lambda: None)
         findings = json.loads(pair.cli("a", "doctor", "--json")[1])["findings"]
@@ -75,6 +80,10 @@ def translated_flows(results):
         pair.settle("a", {"partner": "yes", "laptop": "yes"})
         play("power cut", partial(pair.cut, "a"))
         play("boot", boot)
+        pair.cut("a")
+        # Its record now names b as its home. Packets may leak meanwhile, as at a plain gateway.
+        log_in_again()
+        pair.step("second boot", partial(boot, "second boot of a"), 0)
         return {
             "delivered": delivered,
             "own_packets": own_packets,

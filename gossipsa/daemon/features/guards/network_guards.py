@@ -142,6 +142,10 @@ class NetworkGuards:
         """Tell whether a client's networks belong to this gateway."""
         return any(map(self._own.covers, client_networks(state)))
 
+    def guards_own(self, state: ClientState) -> bool:
+        """Like `is_own`, once one of this gateway's clients has moved or the host has rebooted."""
+        return self._own.is_guarded and self.is_own(state)
+
     def lessor_of(self, state: ClientState) -> GatewayName | None:
         """Return the other gateway from whose pool a client has its virtual IP, if one is known."""
         for address in map(host_prefix, state.ike_sa.virtual_addresses):

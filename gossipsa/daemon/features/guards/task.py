@@ -49,7 +49,7 @@ class GuardsTask(Task):
             report=daemon.report,
         )
         self._daemon, self._is_linked = daemon, trio.Event()
-        self._sites_away = None if configuration.xfrm is None else SitesAway(daemon)
+        self._sites_away = None if configuration.xfrm is None else SitesAway(daemon, self.networks)
         self._attracts_pools = configuration.is_routed or configuration.public_address is not None
         daemon.owned.listen(self.moves.client_changed)
         self.effects[NoteClientNetworks] = self._note

@@ -95,6 +95,9 @@ class DepartureRoutes:
         for route in await self._tables.adopt():
             if route.table in DEPARTURE_TABLES:
                 self._routes.setdefault(route.destination, {})[route._replace(interface=0)] = time.monotonic()
+        if self._routes:
+            with contextlib.suppress(KernelError):  # `run` tries again.
+                await self.repair()
 
     def is_guarded(self, destination: Destination) -> bool:
         """True if a destination has a guard."""

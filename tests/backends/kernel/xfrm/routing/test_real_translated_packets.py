@@ -117,7 +117,9 @@ async def test_the_guard_outlasts_gossipsa_and_returns_after_a_reload_of_the_fir
         await stopped.guard_departing([SITE_ROUTE], lasting=True)
     run(f"(echo flush ruleset; nft list ruleset) > {tmp_path}/saved; nft -f {tmp_path}/saved")
     assert not is_sent_in_the_clear(SITE[1])
+    run("nft flush ruleset")
     async with open_xfrm_kernel(XfrmSettings()) as restarted:
+        assert not is_sent_in_the_clear(SITE[1])
         for ruleset in ("saved", "before"):
             run(f"nft -f {tmp_path}/{ruleset}")
             await restarted.departure_routes.repair()
