@@ -25,6 +25,10 @@ def test_only_the_owner_reaches_the_site_with_its_own_translated_packets(found):
     }
 
 
+def test_the_standby_has_its_rules_against_nat_before_any_move(found):
+    assert [each for each in found["tables_of_standby"] if "guard" in each] == ["table ip gossipsa-guard"]
+
+
 def test_doctor_names_only_the_rule_whose_flows_would_be_lost(found):
     (cause,) = found["firewall_findings"]
     assert cause.endswith("until this side sends: `-A POSTROUTING -o vti3 -j MASQUERADE`")

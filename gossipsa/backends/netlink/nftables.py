@@ -36,7 +36,7 @@ _FAMILY_NAMES = {INET: "inet", IP: "ip", NETDEV: "netdev", IP6: "ip6"}
 INPUT, OUTPUT, POSTROUTING, EGRESS = 1, 3, 4, 1
 NETWORK, TRANSPORT = 1, 2
 META_ETHERTYPE, META_PRIORITY, META_SKUID, META_NFPROTO, META_L4PROTO = 1, 2, 10, 15, 16
-META_IIF, META_OIFKIND = 4, 27
+META_IIF, META_OIFNAME, META_OIFKIND = 4, 7, 27
 TIMEOUTS, DYNAMIC, INTERVALS = "NFT_SET_TIMEOUT", "NFT_SET_EVAL", "NFT_SET_INTERVAL"
 ELEMENTS_AT_ONCE = 1_024
 """An attribute has at most 64 KiB, and a transaction must fit into the socket's buffer of 208 KiB."""
@@ -278,6 +278,7 @@ def _verdict(code: int) -> Attributes:
 
 
 DROP, ACCEPT = _verdict(_NF_DROP), _verdict(_NF_ACCEPT)
+COUNT = _expression("counter", bytes=0, packets=0)
 
 
 def meta(key: int) -> Attributes:

@@ -13,6 +13,7 @@ from gossipsa.backends.addresses.groups import Member
 from gossipsa.backends.addresses.host import HostAddresses, is_floating
 from gossipsa.backends.kernel.host_addresses import read_host_addresses
 from gossipsa.backends.kernel.xfrm.routing.guard_tables import DEVICE, RULE_PRIORITY
+from gossipsa.backends.kernel.xfrm.routing.nat_filter import NatFilter
 from gossipsa.backends.netlink.addresses import AddressEntry, list_addresses_blocking
 from gossipsa.backends.steering.table import remove_steering
 from gossipsa.cli.setup.plan.group_tables import device_of
@@ -92,6 +93,8 @@ def remove_guards() -> None:
     def ip(command: str) -> bool:
         return subprocess.run(["ip", *command.split()], capture_output=True, check=False).returncode == 0
 
+    for version in (4, 6):
+        NatFilter(version).write((), (), has_sites=False)
     try:
         ip(f"link delete {DEVICE}")
         for version in (4, 6):

@@ -8,6 +8,7 @@ from functools import partial
 
 from tests.lab.namespaces import socket_in
 from tests.lab.site_pair.echoes import MARKER
+from tests.lab.site_pair.network import sh
 from tests.lab.site_pair.pair import Pair
 from tests.lab.site_pair.tunnels import OFFICE, SERVER, SERVICE, Tunnel, routed
 
@@ -74,6 +75,7 @@ def translated_flows(results):
             own_packets[title] = [name for name in "ab" if _is_own_packet_delivered(name, partner)]
 
         play("before", lambda: None)
+        tables_of_standby = sh("b", "nft list tables").splitlines()
         findings = json.loads(pair.cli("a", "doctor", "--json")[1])["findings"]
         play("move", partial(move, "a", "b"))
         play("failback", partial(move, "b", "a"))
@@ -87,6 +89,7 @@ def translated_flows(results):
         return {
             "delivered": delivered,
             "own_packets": own_packets,
+            "tables_of_standby": tables_of_standby,
             "steps": pair.steps,
             "firewall_findings": [each["cause"] for each in findings if each["check"] == "firewall"],
             "losses": [

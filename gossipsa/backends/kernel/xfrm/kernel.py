@@ -33,6 +33,7 @@ from gossipsa.backends.kernel.xfrm.routing.client_routes import ClientRoutes
 from gossipsa.backends.kernel.xfrm.routing.departure_routes import DepartureRoutes
 from gossipsa.backends.kernel.xfrm.routing.guard_tables import NETWORK_TABLES, GuardTables, table_for
 from gossipsa.backends.kernel.xfrm.routing.ike_routes import IkeRoutes
+from gossipsa.backends.kernel.xfrm.routing.nat_guards import NatGuards
 from gossipsa.backends.kernel.xfrm.routing.route_paths import unusable_scopes
 from gossipsa.backends.kernel.xfrm.routing.routes import Routes
 from gossipsa.backends.kernel.xfrm.sad.expiry import ExpiryMonitor
@@ -139,6 +140,7 @@ class XfrmKernel:
         counters: lost events and other failures, for metrics.
         kept: repairs what other programs delete; None unless `xfrm` is a `PolicyLedger`.
         departure_routes: the guards of clients that have moved away.
+        nat_guards: what the guards of sites need besides, where NAT precedes IPsec.
         absence_guards: the guards of clients whose traffic is here without their SAs.
         buffers: installs clients ahead of the IKE daemon.
         follower: reads the SAs that have changed.
@@ -169,7 +171,8 @@ class XfrmKernel:
         self._route = route
         self._guard_tables = GuardTables(route)
         self._ike_routes = IkeRoutes(route, table=settings.ike_routing_table)
-        self.departure_routes = DepartureRoutes(self._guard_tables, route)
+        self.nat_guards = NatGuards(self._guard_tables)
+        self.departure_routes = DepartureRoutes(self._guard_tables, self.nat_guards, route)
         self.absence_guards = AbsenceGuards(xfrm, self._guard_tables, self._ike_routes, left=left)
         self._policies = Policies(
             xfrm, priority=settings.block_priority, interface_ids=settings.interface_ids, left=left
@@ -407,8 +410,10 @@ async def open_xfrm_kernel(
                 )
                 if creates_device:
                     await kernel.create_guard_device()
-                await kernel.departure_routes.adopt()
+                if await kernel.departure_routes.adopt():
+                    await kernel.nat_guards.restore()
                 nursery.start_soon(kernel.departure_routes.run)
-                with closing(kernel.follower), closing(kernel.departure_routes):
+                nursery.start_soon(kernel.nat_guards.run)
+                with closing(kernel.follower), closing(kernel.nat_guards):
                     yield kernel
                 nursery.cancel_scope.cancel()

@@ -24,7 +24,7 @@ from gossipsa.identifiers import IpNetwork
 lazy from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 lazy from gossipsa.backends.kernel.xfrm.routing.guard_tables import has_device
 lazy from gossipsa.daemon.features.guards.pool_guards import PoolGuards
-lazy from gossipsa.daemon.features.guards.sites_away import SitesAway
+lazy from gossipsa.daemon.features.guards.site_guards import SiteGuards
 lazy from gossipsa.daemon.features.guards.unseen_moves import guard_unseen_moves
 
 
@@ -49,7 +49,7 @@ class GuardsTask(Task):
             report=daemon.report,
         )
         self._daemon, self._is_linked = daemon, trio.Event()
-        self._sites_away = None if configuration.xfrm is None else SitesAway(daemon, self.networks)
+        self._sites = None if configuration.xfrm is None else SiteGuards(daemon, self.networks)
         self._attracts_pools = configuration.is_routed or configuration.public_address is not None
         daemon.owned.listen(self.moves.client_changed)
         self.effects[NoteClientNetworks] = self._note
@@ -58,14 +58,14 @@ class GuardsTask(Task):
     async def prepare(self, nursery: trio.Nursery) -> None:
         await nursery.start(self.networks.run)
         nursery.start_soon(self.moves.run)
-        if self._sites_away is not None:
-            nursery.start_soon(self._guard_ahead, self._sites_away)
+        if self._sites is not None:
+            nursery.start_soon(self._guard_ahead, self._sites)
 
     def follow(self, event: IkeDaemonEvent) -> None:
         if isinstance(event, IkeDaemonStarted) and not event.obstacle:
             self._is_linked.set()
 
-    async def _guard_ahead(self, sites_away: SitesAway) -> None:
+    async def _guard_ahead(self, sites: SiteGuards) -> None:
         """The daemon starts without the guards' device if charon's files lack the HA link."""
         if not has_device():
             await self._is_linked.wait()
@@ -74,7 +74,7 @@ class GuardsTask(Task):
             async with trio.open_nursery() as nursery:
                 if self._attracts_pools:
                     nursery.start_soon(PoolGuards(self._daemon, kernel).run)
-                nursery.start_soon(sites_away.run, kernel)
+                nursery.start_soon(sites.run, kernel)
                 nursery.start_soon(guard_unseen_moves, self._daemon, kernel, self.moves.guard_in_doubt)
 
     def with_lessor(self, event: IkeDaemonEvent) -> IkeDaemonEvent:
@@ -86,8 +86,8 @@ class GuardsTask(Task):
     def _note(self, effect: NoteClientNetworks) -> None:
         self.networks.note(effect)
         self.moves.note(effect)
-        if self._sites_away is not None:
-            self._sites_away.note(effect)
+        if self._sites is not None:
+            self._sites.note(effect)
 
 
 async def read_pools(settings: CharonSettings | None) -> list[IpNetwork] | None:

@@ -9,7 +9,6 @@ import contextlib
 import time
 from collections.abc import Collection, Iterable, Sequence
 from ipaddress import IPv4Network
-from itertools import chain
 
 import trio
 
@@ -17,16 +16,15 @@ from gossipsa.backends.batches import in_turns
 from gossipsa.backends.guards.traffic import far_side
 from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination
 from gossipsa.backends.kernel.covering_network import network_of
-from gossipsa.backends.kernel.prefix import Prefix, prefix_of
-from gossipsa.backends.kernel.translation_filter import TranslationFilter
+from gossipsa.backends.kernel.prefix import prefix_of
 from gossipsa.backends.kernel.xfrm.routing.guard_tables import (
     DEPARTURE_TABLES,
-    NETWORK_TABLES,
     RULE_PRIORITY,
     GuardTables,
     forwarded_rule,
     table_for,
 )
+from gossipsa.backends.kernel.xfrm.routing.nat_guards import NatGuards
 from gossipsa.backends.kernel.xfrm.routing.routes import own_sources, source_for
 from gossipsa.backends.kernel.xfrm.spd.departures import GUARDED_S
 from gossipsa.backends.netlink.routes import TableRoute
@@ -78,26 +76,20 @@ def _rule_for_forwarded(version: int) -> Rule:
 class DepartureRoutes:
     """Uses one guard table for each distinct set of source networks."""
 
-    def __init__(self, tables: GuardTables, requests: RequestSocket) -> None:
+    def __init__(self, tables: GuardTables, nat_guards: NatGuards, requests: RequestSocket) -> None:
         self._tables = tables
+        self._nat_guards = nat_guards
         self._requests = requests
         self._routes: dict[Network, dict[TableRoute, float]] = {}
         """The routes for each destination, and when they were added."""
-        self._filters = {version: TranslationFilter(version) for version in (4, 6)}
         self._changing = trio.Lock()
 
-    def close(self) -> None:
-        for each in self._filters.values():
-            each.close()
-
-    async def adopt(self) -> None:
-        """Take over the routes of an earlier instance. Raises KernelError."""
+    async def adopt(self) -> bool:
+        """Take over the routes of an earlier instance, and tell whether there are any. Raises KernelError."""
         for route in await self._tables.adopt():
             if route.table in DEPARTURE_TABLES:
                 self._routes.setdefault(route.destination, {})[route._replace(interface=0)] = time.monotonic()
-        if self._routes:
-            with contextlib.suppress(KernelError):  # `run` tries again.
-                await self.repair()
+        return bool(self._routes)
 
     def is_guarded(self, destination: Destination) -> bool:
         """True if a destination has a guard."""
@@ -131,13 +123,12 @@ class DepartureRoutes:
                 except KernelError as error:
                     for index in indexes:
                         answers[index] = error
-            try:
-                await self._guard_translated({network_of(site.destination).version for site in sites})
-            except KernelError as error:
-                return tuple(
-                    it or (error if route.sources else None)
-                    for it, route in zip(answers, routes, strict=True)
-                )
+        try:
+            await self._nat_guards.update({site.destination.version for site in sites})
+        except KernelError as error:
+            return tuple(
+                it or (error if route.sources else None) for it, route in zip(answers, routes, strict=True)
+            )
         return tuple(answers)
 
     async def _add(
@@ -174,37 +165,6 @@ class DepartureRoutes:
         if sites:
             await self._tables.set_rules(forwarded.table, version, [forwarded])
 
-    async def _guard_translated(self, versions: Iterable[int]) -> None:
-        """Derive the remaining guards against NAT from the routes and rules, which outlast a restart."""
-        for version in versions:
-            local: dict[int, list[Prefix]] = {}
-            for rule in self._tables.rules(version):
-                if rule.table in DEPARTURE_TABLES and rule.source.prefixlen and not rule.is_local:
-                    local.setdefault(rule.table, []).append(prefix_of(rule.source))
-            sites = [
-                (prefix_of(route.destination), local[route.table])
-                for routes in (self._routes.values() if local else ())
-                for route in routes
-                if route.table in local and route.destination.version == version
-            ]
-            parts = [(part, part == site) for site, own in sites for part in far_side(site, own)]
-            await self._tables.replace_forwarded(
-                table_for("around local selectors", NETWORK_TABLES),
-                version,
-                destinations=[part.to_network() for part, is_whole in parts if not is_whole],
-            )
-            await trio.to_thread.run_sync(
-                self._filters[version].write, [*chain(*local.values())], [part for part, _ in parts]
-            )
-
-    async def repair(self) -> None:
-        """Rewrite the guards against NAT, which a reload of the firewall deletes. Raises KernelError.
-
-        This also ends those of returned sites, so that no takeover waits for nftables. They yield to IPsec.
-        """
-        async with self._changing:
-            await self._guard_translated(self._filters)
-
     async def end(self, destinations: Iterable[Destination]) -> None:
         """Delete the guards of destinations that are served here again. Raises KernelError."""
         if self._routes:
@@ -225,12 +185,11 @@ class DepartureRoutes:
             )
 
     async def run(self) -> None:
-        """Delete expired guards and keep the others, until cancelled."""
+        """Delete expired guards until cancelled."""
         while True:
             await trio.sleep(_LOOK_S)
             with contextlib.suppress(KernelError):  # The next round tries again.
                 await self.end_expired(now_s=time.monotonic())
-                await self.repair()
 
     async def _delete(self, routes: Sequence[TableRoute]) -> None:
         if not routes:

@@ -81,9 +81,11 @@ class GuardTables:
             self._routes.update({_key(route): route for route in routes if _is_ours(route)})
         return list(self._routes.values())
 
-    def rules(self, version: int) -> Iterable[Rule]:
-        """Return the rules that the kernel should have."""
+    def kept_rules(self, version: int) -> Iterable[Rule]:
         return self._rules[version]
+
+    def kept_routes(self) -> Iterable[TableRoute]:
+        return self._routes.values()
 
     async def repair(self) -> Repaired:
         """Add the rules and routes that the kernel has lost, and the device if they need it."""

@@ -169,7 +169,7 @@ async def test_a_site_around_the_inner_network_leaves_that_network_reachable(rea
     assert not forwards(site[9])
     assert not forwards(site[-9])
     await kernel.end_departures([site])
-    await kernel.departure_routes.repair()
+    await kernel.nat_guards.update()
     await kernel.absence_guards.replace({}, set())
     assert run("ip rule") == before
 

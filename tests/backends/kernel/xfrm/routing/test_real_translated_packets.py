@@ -11,11 +11,18 @@ import pytest
 
 from gossipsa.backends.kernel.backend import ClientRoute
 from gossipsa.backends.kernel.prefix import prefix_of
-from gossipsa.backends.kernel.translation_filter import TranslationFilter
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
+from gossipsa.backends.kernel.xfrm.routing.nat_filter import NatFilter
 from tests.backends.kernel.rigs import run
 from tests.backends.kernel.samples import CLIENT, CLIENT6, GATEWAY, gcm_sa
-from tests.backends.kernel.xfrm.routing.test_real_guard_tables import INSIDE, SITE, SITE_ROUTE, having
+from tests.backends.kernel.xfrm.routing.test_real_guard_tables import (
+    INSIDE,
+    SITE,
+    SITE_ROUTE,
+    guard_absent_site,
+    guard_departed_site,
+    having,
+)
 from tests.backends.kernel.xfrm.spd.test_real_policies import FORWARDED_SOURCE, forwards
 
 SITE6, INSIDE6 = ip_network("fd50::/64"), ip_network("fd07::/64")
@@ -59,7 +66,7 @@ async def test_own_packets_that_nat_puts_into_a_departed_tunnel_are_dropped(kern
     assert await kernel.guard_departing([ClientRoute(site, peer, sources=(inside,))]) == (None,)
     assert not is_sent_in_the_clear(site[1])
     await kernel.end_departures([site])
-    await kernel.departure_routes.repair()
+    await kernel.nat_guards.update()
     assert is_sent_in_the_clear(site[1])
     assert "gossipsa" not in run("nft list tables")
 
@@ -122,18 +129,18 @@ async def test_the_guard_outlasts_gossipsa_and_returns_after_a_reload_of_the_fir
         assert not is_sent_in_the_clear(SITE[1])
         for ruleset in ("saved", "before"):
             run(f"nft -f {tmp_path}/{ruleset}")
-            await restarted.departure_routes.repair()
+            await restarted.nat_guards.update()
             assert not is_sent_in_the_clear(SITE[1])
         await restarted.end_departures([SITE])
-        await restarted.departure_routes.repair()
+        await restarted.nat_guards.update()
     assert is_sent_in_the_clear(SITE[1])
 
 
 async def test_a_host_without_connection_tracking_does_not_get_it(kernel):
     def tables_of_a_new_host():
         os.unshare(os.CLONE_NEWNET)
-        with closing(TranslationFilter(4)) as rule:
-            rule.write([prefix_of(INSIDE)], [prefix_of(SITE)])
+        with closing(NatFilter(4)) as rule:
+            rule.write([prefix_of(INSIDE)], [prefix_of(SITE)], has_sites=True)
         return run("nft list tables")
 
     with ThreadPoolExecutor() as thread:
@@ -147,6 +154,23 @@ async def test_forwarded_packets_with_nat_follow_a_route_to_the_new_owner(kernel
     assert not is_sent_in_the_clear(SITE[1])
     with having("route", f"{SITE} via {CLIENT} proto bgp"):
         assert forwards(SITE[1])
+
+
+@pytest.mark.parametrize("guard", [guard_departed_site, guard_absent_site])
+async def test_a_connection_that_began_at_a_guard_is_translated_once_its_site_is_served(kernel, guard):
+    """`forwards` is False for a packet that leaves with another source."""
+    site = ip_network(f"10.51.{int(guard is guard_absent_site)}.0/24")
+    run(f"{_NAT[4]} -A POSTROUTING -o under-test -d {site} -j SNAT --to {INSIDE[1]}")
+    assert is_sent_in_the_clear(ELSEWHERE[200])
+    kernel.nat_guards.versions_with_sites.add(4)
+    await kernel.nat_guards.update()
+    await guard(kernel, site)
+    assert not forwards(site[1])
+    await kernel.end_departures([site])
+    await kernel.absence_guards.replace({}, set())
+    assert not forwards(site[1])
+    await kernel.nat_guards.update()
+    assert ("packets 1 " in run("nft list table ip gossipsa-guard")) == (guard is guard_absent_site)
 
 
 async def test_thousands_of_sites_fit_into_the_table(kernel):
