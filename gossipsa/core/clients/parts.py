@@ -254,9 +254,7 @@ class Parts:
             conflicts=conflicts,
             delete_requests=self.delete_requests,
         )
-        self.reconnections = Reconnections(
-            shared, takeovers=takeovers, repair=used, ends=self.ended_sessions, clocks=self.ages.clocks
-        )
+        self.reconnections = Reconnections(shared, takeovers=takeovers, ends=self.ended_sessions)
 
         self.reclaim = Reclaim(shared, conflicts=conflicts, used_message_ids=used, ceilings=self.ceilings)
         self.switchovers = Switchovers(

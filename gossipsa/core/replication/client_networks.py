@@ -33,15 +33,11 @@ def networks_behind(state: ClientState | None) -> tuple[Network, ...]:
     return tuple(found)
 
 
-def outer_tuple(state: ClientState, source: bytes = b"") -> bytes:
-    """Return the flow tuple of the UDP packets that the gateway sends to a client, before NAT.
-
-    Args:
-        source: a packed address in place of the client's gateway address.
-    """
+def outer_tuple(state: ClientState) -> bytes:
+    """Return the flow tuple of the UDP packets that the gateway sends to a client, before NAT."""
     local, remote = state.ike_sa.local, state.ike_sa.remote
     ports = local.port.to_bytes(2) + remote.port.to_bytes(2)
-    return UDP.to_bytes() + (source or local.address.packed) + remote.address.packed + ports
+    return UDP.to_bytes() + local.address.packed + remote.address.packed + ports
 
 
 class NetworkOwners:

@@ -89,10 +89,10 @@ class EndedSessions(FailoverComponent):
         for client in clients:
             self._publish(SessionEnd(client, EndKind.ORDERED, reason=reason), self._peers.live())
 
-    def abandoned(self, record: ClientRecord, reason: EndReason) -> None:
-        """End a session that its client has lost. Any gateway may have been entrusted with its record."""
-        kind = EndKind.TERMINATED if record.client in self._replicator else EndKind.CLOSED
-        self._publish(SessionEnd(record.client, kind, Ownership.of(record), reason), self._peers.live())
+    def abandoned(self, copy: ClientRecord, reason: EndReason) -> None:
+        """End a session without an owner. Any gateway may have been entrusted with its record."""
+        end = SessionEnd(client=copy.client, kind=EndKind.CLOSED, last=Ownership.of(copy), reason=reason)
+        self._publish(end, self._peers.live())
 
     def passed_on(self, client: ClientId, now_ns: int) -> None:
         """Note a planned move of a client or its address. The IKE_SA that is left here is not stale."""
