@@ -4,9 +4,13 @@ After a reboot, that gateway knows only the site's network. The copy tells it th
 A site that has logged in again elsewhere names another home in its record, so its network decides.
 """
 
+from collections.abc import Collection
+
 import trio
 
-from gossipsa.backends.kernel.backend import ClientRoute
+from gossipsa.backends.kernel.backend import ClientRoute, Destination
+from gossipsa.backends.kernel.covering_network import network_of
+from gossipsa.backends.kernel.prefix import prefix_of
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 from gossipsa.backends.reconciler.client_parts import client_networks, client_routes
 from gossipsa.core.model.effects import NoteClientNetworks
@@ -54,15 +58,23 @@ class SiteGuards:
             await trio.sleep(_PAUSE_S)
 
     async def _guard(self, kernel: XfrmKernel, away: dict[ClientId, list[ClientRoute]]) -> None:
-        routes = [
-            route
-            for client, sites in away.items()
-            if self._daemon.owned.record(client) is None
-            for route in sites
-            if not kernel.departure_routes.is_guarded_for_good(route.destination)
-        ]
-        for error in filter(None, await kernel.guard_departing(routes, lasting=True)):
+        is_guarded = kernel.departure_routes.is_guarded_for_good
+        routes = {
+            it.destination: it for sites in away.values() for it in sites if not is_guarded(it.destination)
+        }
+        for served in self._served(routes):
+            del routes[served]
+        answers = await kernel.guard_departing([*routes.values()], lasting=True)
+        # A site that has connected meanwhile found no guard to end.
+        await kernel.end_departures(self._served(routes))
+        for error in filter(None, answers):
             raise error
         if new := self._versions - kernel.nat_guards.versions_with_sites:
             kernel.nat_guards.versions_with_sites |= new
             await kernel.nat_guards.update(new)
+
+    def _served(self, destinations: Collection[Destination]) -> list[Destination]:
+        """A site may have a second tunnel to this gateway, whose NAT rule or mark a guard could defeat."""
+        records = self._daemon.owned.records() if destinations else ()
+        networks = {network for record in records for network in client_networks(record.state)}
+        return [each for each in destinations if prefix_of(network_of(each)) in networks]
