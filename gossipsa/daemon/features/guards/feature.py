@@ -11,8 +11,8 @@ _EVENTS = (
         "guard-refused",
         "warning",
         "could not install a guard against cleartext traffic",
-        "The kernel refused a guard: a route or policy that keeps traffic for a client on another gateway "
-        "from leaving unencrypted.",
+        "The kernel refused a guard: a route, policy or rule that keeps traffic for a client on another "
+        "gateway from leaving unencrypted.",
         action="Check the error in the detail, and run `gossipsa doctor`. Make sure that your firewall "
         "drops unencrypted traffic to client networks.",
     ),

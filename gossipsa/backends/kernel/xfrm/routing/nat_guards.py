@@ -47,11 +47,11 @@ class NatGuards:
             await self.restore()
 
     async def restore(self) -> None:
-        with suppress(KernelError):  # It was reported for the site, and the next round tries again.
+        with suppress(KernelError):  # The next round tries again.
             await self.update()
 
     async def update(self, versions: Iterable[int] = (4, 6)) -> None:
-        """Raises KernelError."""
+        """Write the guards of these IP versions. Raises KernelError."""
         async with self._writing:
             for version in versions:
                 await self._update(version)
