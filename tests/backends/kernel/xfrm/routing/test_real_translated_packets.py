@@ -162,6 +162,8 @@ async def test_a_connection_that_began_at_a_guard_is_translated_once_its_site_is
     site = ip_network(f"10.51.{int(guard is guard_absent_site)}.0/24")
     run(f"{_NAT[4]} -A POSTROUTING -o under-test -d {site} -j SNAT --to {INSIDE[1]}")
     assert is_sent_in_the_clear(ELSEWHERE[200])
+    # Without the dummy driver the guards' device is a bridge, whose IGMP reports would be counted too.
+    run("echo 0 > /proc/sys/net/ipv4/igmp_link_local_mcast_reports")
     kernel.nat_guards.versions_with_sites.add(4)
     await kernel.nat_guards.update()
     await guard(kernel, site)
